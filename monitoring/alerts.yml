@@ -313,6 +313,14 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the S3 requests get a server error"
           description: "Next: dfs health detail, and the gateways' logs."
+      - alert: DfsApiErrors
+        expr: sum by (cluster) (increase(dfs_api_operation_errors_total{error="failed"}[10m])) > 5
+        for: 5m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "Operations of the API end as busy, unavailable or internal"
+          description: "Next: dfs health detail, and the log of dfs api."
 
   - name: dfs-keys
     rules:

@@ -337,6 +337,22 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 29m
 
+  - name: the API denies operations, and later fails some
+    interval: 1m
+    input_series:
+      - series: dfs_api_operation_errors_total{cluster="c", operation="read", error="denied"}
+        values: 0+5x30
+      - series: dfs_api_operation_errors_total{cluster="c", operation="read", error="failed"}
+        values: 0x10 5+5x19
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - labels: '{alertname="DfsApiErrors"}'
+            value: 1
+
   - name: gateways deny requests, and later fail some
     interval: 1m
     input_series:

@@ -106,20 +106,16 @@ pub(crate) async fn list(admin: &Admin, _: &Empty) -> Outcome<Vec<FeedView>> {
     let paths = client
         .paths_of(feeds.values().map(|it| it.feed.directory).collect())
         .await?;
-    let views: Vec<FeedView> = feeds
-        .into_iter()
-        .zip(paths)
-        .map(|((name, status), path)| FeedView {
-            name,
-            path: path.map(|path| format!("/{}", String::from_utf8_lossy(path.get(1..).unwrap_or_default()))),
-            next: status.feed.next,
-            unread_records: status.unread_records,
-            lag_seconds: status.lag_seconds,
-            max_lag_seconds: status.feed.max_lag_seconds,
-            has_gap: status.has_gap,
-        })
-        .collect();
-    Ok(views)
+    let views = feeds.into_iter().zip(paths).map(|((name, status), path)| FeedView {
+        name,
+        path: path.map(|path| format!("/{}", String::from_utf8_lossy(path.get(1..).unwrap_or_default()))),
+        next: status.feed.next,
+        unread_records: status.unread_records,
+        lag_seconds: status.lag_seconds,
+        max_lag_seconds: status.feed.max_lag_seconds,
+        has_gap: status.has_gap,
+    });
+    Ok(views.collect())
 }
 
 pub(crate) async fn set(admin: &Admin, request: &FeedLag) -> Outcome<Receipt> {

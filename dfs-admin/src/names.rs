@@ -1,6 +1,5 @@
 //! Names of servers in messages, and of users and groups in arguments.
 
-use std::fmt::Debug;
 use std::str::FromStr;
 
 use dfs_command::{Failure, Outcome};

@@ -60,7 +60,7 @@ impl Operation {
 /// A copy that has left files out is a failure, because success must mean whole.
 pub(crate) fn to_json(text: &str) -> Outcome<Value> {
     let answer: Value = serde_json::from_str(text)?;
-    let Some(count @ 1..) = answer["problem_count"].as_u64() else {
+    let Some(count @ 1..) = answer["written_bytes"].as_u64().and(answer["problem_count"].as_u64()) else {
         return Ok(answer);
     };
     for it in answer["problems"].as_array().into_iter().flatten() {

@@ -90,6 +90,11 @@ impl Progress {
     pub fn show(&self, done: u64, total: u64) {
         let what = self.0.message();
         let _ = TRANSCRIPT.try_with(|it| *it.stage.lock() = Some(Stage { what, done, total }));
+        if total == 0
+            && let Ok(style) = ProgressStyle::with_template("{msg}: {human_pos}")
+        {
+            self.0.set_style(style);
+        }
         self.0.set_length(total);
         self.0.set_position(done);
     }

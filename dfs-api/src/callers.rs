@@ -20,6 +20,7 @@ use dfs_common::wire::members::{Confidential, Delegation, GuestRequest, GuestRes
 use dfs_common::{CertificateIssue, ErrorCode, NodeName, Principal, Principals, Role, UserId};
 use dfs_crypto::PeerIdentity;
 use dfs_crypto::certificate::{Applicant, Credentials};
+use dfs_metrics::{API, ApiOperation};
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use parking_lot::Mutex;
 use serde_json::Value;
@@ -184,7 +185,13 @@ impl Callers {
                 let this = Arc::clone(self);
                 let fetched = on_thread(|| Box::pin(async move { this.fetch_roster().await })).await;
                 (roster.asked, roster.is_current) = (Some(Instant::now()), fetched.is_ok());
-                roster.known = fetched.ok().or(roster.known.take());
+                match fetched {
+                    Ok(known) => roster.known = Some(known),
+                    Err(problem) => tracing::warn!(
+                        error = problem.message,
+                        "roles and revocations are not known to be current"
+                    ),
+                }
             }
             let standing = self
                 .standing(&roster, identity)
@@ -245,15 +252,30 @@ impl Callers {
     ) -> BoxFuture<'static, Result<Value, Problem>> {
         let this = Arc::clone(self);
         Box::pin(async move {
+            let timer = API.begin(match operation.kind {
+                Kind::Read => ApiOperation::Read,
+                Kind::Change => ApiOperation::Change,
+                Kind::Job => ApiOperation::Job,
+            });
             let turn = Arc::clone(&this.turns).acquire_many_owned((operation.kind != Kind::Job).into());
-            let turn = tokio::time::timeout(TURN_WAIT, turn).await.map_err(|_| busy())?;
-            on_thread(move || {
-                Box::pin(async move {
-                    let (_turn, admin) = (turn, this.admin(this.credentials(caller, operation.kind).await?)?);
-                    transcript.record(admin.run((operation.call)(&admin, &values))).await
-                })
-            })
-            .await
+            let ending = match tokio::time::timeout(TURN_WAIT, turn).await {
+                Ok(turn) => {
+                    on_thread(move || {
+                        Box::pin(async move {
+                            let (_turn, admin) = (turn, this.admin(this.credentials(caller, operation.kind).await?)?);
+                            transcript.record(admin.run((operation.call)(&admin, &values))).await
+                        })
+                    })
+                    .await
+                }
+                Err(_) => Err(busy()),
+            };
+            timer.end(match ending.as_ref().map_err(|it| it.code) {
+                Err(ProblemCode::Forbidden) => Some(ErrorCode::Unauthorized),
+                Err(ProblemCode::Busy | ProblemCode::Internal | ProblemCode::Unavailable) => Some(ErrorCode::Internal),
+                _ => None,
+            });
+            ending
         })
     }
 

@@ -69,8 +69,17 @@ impl ProblemCode {
 
 impl From<Failure> for Problem {
     fn from(failure: Failure) -> Self {
+        use dfs_backup::Error as Backup;
         use dfs_common::ErrorCode as E;
-        let code = match (failure.cause, failure.code) {
+        let cause = match failure.error.downcast_ref() {
+            Some(Backup::Cluster(error)) => return Failure::from(error.clone()).into(),
+            Some(Backup::Usage(_) | Backup::WrongPassphrase(_)) => Some(E::InvalidArgument),
+            Some(Backup::NoRepository(_)) => Some(E::NotFound),
+            Some(Backup::NotEmpty(_)) => Some(E::NotEmpty),
+            Some(Backup::Locked(_)) => return ProblemCode::Busy.because(failure.line()),
+            _ => failure.cause,
+        };
+        let code = match (cause, failure.code) {
             (Some(E::Unauthorized | E::AccessDenied | E::NotPermitted), _) => ProblemCode::Forbidden,
             (Some(E::NotFound), _) => ProblemCode::NotFound,
             (Some(E::Exists), _) => ProblemCode::Exists,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
-use axum::extract::{ConnectInfo, Query, Request, State};
+use axum::extract::{Query, Request, State};
 use axum::http::request::Parts;
 use axum::http::{Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -149,7 +149,7 @@ impl Api {
             // A browser shows its certificate for any page that asks.
             return Err(refused("a request from another site needs a token"));
         } else {
-            let peer = head.extensions.get::<ConnectInfo<Peer>>().and_then(|it| it.0.0);
+            let peer = head.extensions.get::<Peer>().and_then(|it| it.0);
             peer.ok_or_else(|| refused("show a certificate of the cluster, or a bearer token from: dfs api token"))?
         };
         self.callers.identify(identity).await

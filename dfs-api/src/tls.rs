@@ -1,129 +1,112 @@
-//! Accepts TLS connections for axum. Handshakes run side by side, so a silent caller delays nobody.
+//! Accepts connections, with or without TLS. A silent caller delays nobody.
 
-use std::collections::VecDeque;
 use std::io;
-use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::connect_info::Connected;
-use axum::serve::IncomingStream;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use dfs_command::{Failure, Outcome, files};
 use dfs_crypto::PeerIdentity;
+use futures_util::FutureExt;
+use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::task::{AbortHandle, JoinSet};
+use tokio::task::AbortHandle;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::crypto::aws_lc_rs::default_provider;
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::server::danger::ClientCertVerifier;
 use tokio_rustls::rustls::{RootCertStore, ServerConfig};
-use tokio_rustls::server::TlsStream;
-
-/// With more, the oldest one is given up.
-const HANDSHAKES_MAX: usize = 128;
-const HANDSHAKE_TIME: Duration = Duration::from_secs(10);
+use tokio_util::either::Either;
 
 /// Gives the present certificate, which may have been renewed.
 pub type Certificate = Box<dyn Fn() -> Arc<ServerConfig> + Send + Sync>;
 
-type Connection = (TlsStream<TcpStream>, SocketAddr);
+/// With more, the oldest one that waits for no answer is closed.
+const CONNECTIONS_MAX: usize = 512;
 
-pub(crate) struct TlsListener {
-    listener: TcpListener,
-    certificate: Certificate,
-    verifier: Arc<dyn ClientCertVerifier>,
-    handshakes: JoinSet<Option<Connection>>,
-    order: VecDeque<AbortHandle>,
-}
+/// For a handshake, for the head of a request, and between two requests.
+const HEAD_TIME: Duration = Duration::from_secs(20);
 
-impl TlsListener {
-    fn new(listener: TcpListener, certificate: Certificate, verifier: Arc<dyn ClientCertVerifier>) -> Self {
-        Self {
-            verifier,
-            listener,
-            certificate,
-            handshakes: JoinSet::new(),
-            order: VecDeque::new(),
-        }
-    }
-
-    fn config(&self) -> Arc<ServerConfig> {
-        let plain = (self.certificate)();
-        let builder = ServerConfig::builder_with_provider(Arc::clone(plain.crypto_provider()))
-            .with_safe_default_protocol_versions();
-        builder
-            .map(|it| {
-                it.with_client_cert_verifier(Arc::clone(&self.verifier))
-                    .with_cert_resolver(Arc::clone(&plain.cert_resolver))
-            })
-            .map_or(plain, Arc::new)
-    }
-}
-
-impl axum::serve::Listener for TlsListener {
-    type Io = TlsStream<TcpStream>;
-    type Addr = SocketAddr;
-
-    async fn accept(&mut self) -> Connection {
-        loop {
-            tokio::select! {
-                Some(ended) = self.handshakes.join_next() => if let Ok(Some(accepted)) = ended {
-                    return accepted;
-                },
-                (stream, from) = axum::serve::Listener::accept(&mut self.listener) => {
-                    let handshake = TlsAcceptor::from(self.config()).accept(stream);
-                    let handshake = tokio::time::timeout(HANDSHAKE_TIME, handshake);
-                    self.order.retain(|it| !it.is_finished());
-                    self.order.push_back(self.handshakes.spawn(async move { Some((handshake.await.ok()?.ok()?, from)) }));
-                    if self.order.len() > HANDSHAKES_MAX && let Some(oldest) = self.order.pop_front() {
-                        oldest.abort();
-                    }
-                }
-            }
-        }
-    }
-
-    fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.listener.local_addr()
-    }
-}
+const HEAD_MAX_BYTES: usize = 64 << 10;
 
 /// The certificate of the cluster that a connection has shown, if any.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Peer(pub(crate) Option<PeerIdentity>);
 
-impl Connected<IncomingStream<'_, TlsListener>> for Peer {
-    fn connect_info(stream: IncomingStream<'_, TlsListener>) -> Self {
-        let shown = stream.io().get_ref().1.peer_certificates().and_then(<[_]>::first);
-        Self(shown.and_then(|it| dfs_crypto::certificate::identity_of(it).ok()))
-    }
-}
-
 /// Serves for ever. Callers may show a certificate of the `authority`, which is in DER.
 pub fn serve(
-    listener: TcpListener,
+    mut listener: TcpListener,
     router: Router,
     certificate: Option<Certificate>,
     authority: Vec<u8>,
 ) -> futures_util::future::BoxFuture<'static, io::Result<()>> {
     Box::pin(async move {
-        let Some(certificate) = certificate else {
-            return axum::serve(listener, router).await;
-        };
         let mut roots = RootCertStore::empty();
         roots.add(authority.into()).map_err(io::Error::other)?;
         let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), default_provider().into());
         let verifier = verifier.allow_unauthenticated().build().map_err(io::Error::other)?;
-        axum::serve(
-            TlsListener::new(listener, certificate, verifier),
-            router.into_make_service_with_connect_info::<Peer>(),
-        )
-        .await
+        let mut open: Vec<(AbortHandle, Arc<AtomicBool>)> = Vec::new();
+        loop {
+            let (stream, _) = axum::serve::Listener::accept(&mut listener).await;
+            open.retain(|(task, _)| !task.is_finished());
+            if open.len() >= CONNECTIONS_MAX {
+                let Some(idle) = open.iter().position(|(_, is_busy)| !is_busy.load(Ordering::Relaxed)) else {
+                    continue;
+                };
+                open.remove(idle).0.abort();
+            }
+            let (tls, is_busy) = (
+                certificate.as_ref().map(|present| acceptor(present(), &verifier)),
+                Arc::default(),
+            );
+            let work = converse(stream, tls, router.clone(), Arc::clone(&is_busy));
+            open.push((
+                dfs_tasks::spawn(async {
+                    work.await;
+                })
+                .abort_handle(),
+                is_busy,
+            ));
+        }
     })
+}
+
+fn acceptor(plain: Arc<ServerConfig>, verifier: &Arc<dyn ClientCertVerifier>) -> TlsAcceptor {
+    let builder = ServerConfig::builder_with_provider(Arc::clone(plain.crypto_provider()));
+    let Ok(builder) = builder.with_safe_default_protocol_versions() else {
+        return plain.into();
+    };
+    let builder = builder.with_client_cert_verifier(Arc::clone(verifier));
+    Arc::new(builder.with_cert_resolver(Arc::clone(&plain.cert_resolver))).into()
+}
+
+/// `None`: the caller has left, or was too slow.
+async fn converse(stream: TcpStream, tls: Option<TlsAcceptor>, router: Router, is_busy: Arc<AtomicBool>) -> Option<()> {
+    let (peer, stream) = if let Some(tls) = tls {
+        let stream = tokio::time::timeout(HEAD_TIME, tls.accept(stream)).await.ok()?.ok()?;
+        let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+        (
+            shown.and_then(|it| dfs_crypto::certificate::identity_of(it).ok()),
+            Either::Left(stream),
+        )
+    } else {
+        (None, Either::Right(stream))
+    };
+    let (router, is_busy) = (hyper_util::service::TowerToHyperService::new(router), &*is_busy);
+    let service = hyper::service::service_fn(|mut request: hyper::Request<hyper::body::Incoming>| {
+        request.extensions_mut().insert(Peer(peer));
+        is_busy.store(true, Ordering::Relaxed);
+        hyper::service::Service::call(&router, request).inspect(move |_| is_busy.store(false, Ordering::Relaxed))
+    });
+    let mut http = hyper::server::conn::http1::Builder::new();
+    http.timer(TokioTimer::new())
+        .header_read_timeout(HEAD_TIME)
+        .max_buf_size(HEAD_MAX_BYTES);
+    http.serve_connection(TokioIo::new(stream), service).await.ok()
 }
 
 /// The certificate and the key in a directory of credentials, as one PEM text. `key.pem` is in

@@ -10,7 +10,7 @@ use dfs_common::wire::namespace::Attributes;
 use dfs_common::{DataId, ErrorCode, InodeId, Snapshot, SnapshotId};
 
 use crate::cluster::Cluster;
-use crate::error::{Error, Result};
+use crate::error::Result;
 
 /// With more written files that metadata does not know of, a scan costs less than their paths.
 const TRACED_MAX: usize = 10_000;
@@ -107,10 +107,8 @@ impl Changes {
             return Ok(());
         }
         // A file with several names may be anywhere, and a removed one is nowhere.
-        match cluster.attributes(inode).await {
-            Ok(found) if found.nlink > 0 => self.include_all(),
-            Err(Error::Cluster(error)) if matches!(error.code, ErrorCode::NotFound | ErrorCode::StaleInode) => {}
-            found => drop(found?),
+        if cluster.exists(inode).await? {
+            self.include_all();
         }
         Ok(())
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use crate::error::{Error, Fault, Result, unless_damaged};
+use crate::error::{Error, Result, unless_damaged};
 use crate::format::{BlobRef, Manifest, PackId, Totals};
 use crate::pack::{self, Table};
 use crate::reachable::{Blobs, Holder, mark};
@@ -89,10 +89,7 @@ pub async fn check(repository: &Repository, depth: Depth, tally: &Tally) -> Resu
         let size = PackInfo::find(&packs, pack).map(|it| it.size);
         let found = match size {
             Some(size) => bad_blobs(repository, &needed, (pack, size), depth).await,
-            None => Err(Error::Damaged {
-                object: pack.to_string(),
-                fault: Fault::Missing,
-            }),
+            None => Err(Error::missing(&pack)),
         };
         let (lost, error) = match found {
             Ok(lost) if lost.is_empty() => (lost, None),

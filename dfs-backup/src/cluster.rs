@@ -32,7 +32,7 @@ pub(crate) struct DirectoryReader {
 
 /// Another state of a file, from which a copy exists.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Since<'a> {
+pub(crate) struct Baseline<'a> {
     /// The earlier and the later of the two states.
     pub(crate) snapshot: SnapshotId,
     pub(crate) later: &'a Attributes,
@@ -41,6 +41,11 @@ pub(crate) struct Since<'a> {
 
 fn unexpected() -> Error {
     ErrorCode::BadMessage.into()
+}
+
+fn lookup(parent: InodeId, name: &ValidName) -> NamespaceRead {
+    let name = name.clone();
+    NamespaceRead::Lookup { parent, name }
 }
 
 impl DirectoryReader {
@@ -145,6 +150,18 @@ impl Cluster {
         }
     }
 
+    /// `None`: the inode is gone.
+    pub(crate) async fn find(&self, inode: InodeId) -> Result<Option<Attributes>> {
+        match self.attributes(inode).await {
+            Err(Error::Cluster(error)) if matches!(error.code, ErrorCode::NotFound | ErrorCode::StaleInode) => Ok(None),
+            found => found.map(Some),
+        }
+    }
+
+    pub(crate) async fn exists(&self, inode: InodeId) -> Result<bool> {
+        Ok(self.find(inode).await?.is_some_and(|found| found.nlink > 0))
+    }
+
     pub(crate) async fn parent(&self, inode: InodeId) -> Result<InodeId> {
         match self.ask(NamespaceRead::Parent { inode }).await? {
             NamespaceAnswer::Parent(parent) => Ok(parent),
@@ -155,13 +172,7 @@ impl Cluster {
     /// `None`: nothing has that path.
     pub async fn resolve(&self, mut inode: InodeId, path: &[ValidName]) -> Result<Option<InodeId>> {
         for name in path {
-            inode = match self
-                .ask(NamespaceRead::Lookup {
-                    parent: inode,
-                    name: name.clone(),
-                })
-                .await
-            {
+            inode = match self.ask(lookup(inode, name)).await {
                 Ok(NamespaceAnswer::Attributes(found)) => found.inode,
                 Ok(_) => return Err(unexpected()),
                 Err(Error::Cluster(error)) if matches!(error.code, ErrorCode::NotFound | ErrorCode::NotDirectory) => {
@@ -190,11 +201,7 @@ impl Cluster {
         if names.is_empty() {
             return Ok(Vec::new());
         }
-        let lookup = |name: &ValidName| NamespaceRead::Lookup {
-            parent,
-            name: name.clone(),
-        };
-        let reads: Vec<NamespaceRead> = names.iter().map(lookup).collect();
+        let reads: Vec<NamespaceRead> = names.iter().map(|name| lookup(parent, name)).collect();
         let (mut found, mut inodes) = (Vec::new(), Vec::new());
         for (name, answer) in names.iter().zip(self.client.read_uncached(&reads).await?) {
             match answer {
@@ -228,41 +235,28 @@ impl Cluster {
             let (NamespaceAnswer::Attributes(attributes), NamespaceAnswer::Access(access)) = (first?, second?) else {
                 return Err(unexpected());
             };
-            let Attributes {
-                inode,
-                change,
-                mode,
-                nlink,
-                uid,
-                gid,
-                atime,
-                mtime,
-                policy,
-                ..
-            } = attributes;
             let (xattrs, body) = (self.xattrs(&attributes).await?, self.body(&attributes).await?);
-            all.push((
-                attributes,
-                Node {
-                    inode,
-                    change,
-                    mode,
-                    nlink,
-                    uid,
-                    gid,
-                    atime,
-                    mtime,
-                    policy,
-                    access: access.list,
-                    xattrs,
-                    body,
-                },
-            ));
+            let node = Node {
+                inode: attributes.inode,
+                change: attributes.change,
+                mode: attributes.mode,
+                nlink: attributes.nlink,
+                uid: attributes.uid,
+                gid: attributes.gid,
+                atime: attributes.atime,
+                mtime: attributes.mtime,
+                policy: attributes.policy,
+                access: access.list,
+                xattrs,
+                body,
+            };
+            all.push((attributes, node));
         }
         Ok(all)
     }
 
     async fn body(&self, attributes: &Attributes) -> Result<Body> {
+        let inode = attributes.inode;
         Ok(match (attributes.kind, &attributes.file) {
             (_, Some(file)) => {
                 let mut stamp = [0; 16];
@@ -277,12 +271,7 @@ impl Cluster {
                 pages: Vec::new(),
                 volume: None,
             },
-            (FileKind::Symlink, _) => match self
-                .ask(NamespaceRead::ReadLink {
-                    inode: attributes.inode,
-                })
-                .await?
-            {
+            (FileKind::Symlink, _) => match self.ask(NamespaceRead::ReadLink { inode }).await? {
                 NamespaceAnswer::Link(target) => Body::Symlink(target),
                 _ => return Err(unexpected()),
             },
@@ -322,7 +311,7 @@ impl Cluster {
     }
 
     /// The pieces of a file that may have data, or that may differ from another state of it.
-    pub(crate) async fn pieces_to_read(&self, file: &Attributes, since: Option<Since<'_>>) -> Result<BTreeSet<u64>> {
+    pub(crate) async fn pieces_to_read(&self, file: &Attributes, since: Option<Baseline<'_>>) -> Result<BTreeSet<u64>> {
         let (length, mut indexes) = (file.length_bytes, BTreeSet::new());
         let mut add = |bytes: Range<u64>| {
             if bytes.start < bytes.end.min(length) {

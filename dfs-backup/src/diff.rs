@@ -106,16 +106,11 @@ impl Comparison<'_> {
                     self.pair((from, &before), (to, &after));
                 }
                 entries => {
-                    for (unmatched, (path, attributes)) in self
-                        .unmatched
-                        .iter_mut()
-                        .zip(entries)
-                        .filter_map(|(all, entry)| Some((all, entry?)))
-                    {
-                        unmatched
-                            .entry(attributes.inode.original())
-                            .or_default()
-                            .push((path, attributes));
+                    for (unmatched, entry) in self.unmatched.iter_mut().zip(entries) {
+                        if let Some((path, attributes)) = entry {
+                            let paths = unmatched.entry(attributes.inode.original()).or_default();
+                            paths.push((path, attributes));
+                        }
                     }
                 }
             }

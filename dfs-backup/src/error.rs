@@ -81,6 +81,20 @@ impl Error {
         }
     }
 
+    pub(crate) fn missing(object: &impl ToString) -> Self {
+        let (object, fault) = (object.to_string(), Fault::Missing);
+        Self::Damaged { object, fault }
+    }
+
+    pub(crate) fn of_store(location: &impl ToString, reason: &impl ToString) -> Self {
+        let (url, reason) = (location.to_string(), reason.to_string());
+        Self::Store { url, reason }
+    }
+
+    pub(crate) fn has_fault(&self, wanted: Fault) -> bool {
+        matches!(self, Self::Damaged { fault, .. } if *fault == wanted)
+    }
+
     /// For an error from reading a file of the target.
     pub(crate) fn of_copy(self) -> Self {
         if self.is_local() {

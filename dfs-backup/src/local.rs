@@ -93,9 +93,9 @@ pub(crate) fn describe(metadata: &Metadata, path: &Path) -> io::Result<Inode> {
 
 /// Extended attributes that are left out, by the beginnings of their names.
 #[derive(Clone, Debug, Default)]
-pub struct Excluded(pub Vec<String>);
+pub struct XattrFilter(pub Vec<String>);
 
-impl Excluded {
+impl XattrFilter {
     pub fn has(&self, name: &[u8]) -> bool {
         self.0.iter().any(|prefix| name.starts_with(prefix.as_bytes()))
     }

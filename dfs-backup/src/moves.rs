@@ -6,16 +6,14 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use dfs_common::wire::namespace::{Caller, FileKind, RenameMode};
+use dfs_common::wire::namespace::{FileKind, RenameMode};
 use dfs_common::{InodeId, ValidName};
 
 use crate::cluster::Cluster;
-use crate::destination::{Reach, cluster_directory};
+use crate::destination::{ROOT, Reach, cluster_directory};
 use crate::error::{Result, unless_damaged};
 use crate::format::{Body, Entry, Node};
 use crate::repository::Repository;
-
-const ROOT: Caller = Caller { uid: 0, gid: 0 };
 
 #[derive(Debug)]
 pub(crate) struct Move {
@@ -119,7 +117,7 @@ pub(crate) async fn carry_out(cluster: &Arc<Cluster>, top: InodeId, moves: &[Mov
     Ok(client.sync_all().await?)
 }
 
-async fn remove(cluster: &Arc<Cluster>, parent: InodeId, name: &ValidName) -> Result<()> {
+pub(crate) async fn remove(cluster: &Arc<Cluster>, parent: InodeId, name: &ValidName) -> Result<()> {
     let directory = cluster_directory(cluster, parent, Reach::Standby).await?;
     directory.remove(name).await
 }

@@ -68,6 +68,13 @@ fn identity(blob: BlobRef) -> Vec<u8> {
     [&blob.pack.0[..], &blob.number.to_le_bytes()].concat()
 }
 
+const fn table_of(pack: PackId) -> BlobRef {
+    BlobRef {
+        pack,
+        number: TABLE_NUMBER,
+    }
+}
+
 pub(crate) fn seal_blob(sealer: &RecordSealer, blob: BlobRef, compressed: &[u8]) -> Result<Bytes> {
     Ok(sealer.seal(&identity(blob), compressed)?.into())
 }
@@ -82,14 +89,7 @@ pub(crate) fn open_blob(sealer: &RecordSealer, blob: BlobRef, sealed: &[u8]) -> 
 /// The parts of a pack with these sealed blobs.
 pub(crate) fn assemble(sealer: &RecordSealer, pack: PackId, blobs: Vec<Bytes>) -> Result<Vec<Bytes>> {
     let lengths: Vec<u32> = blobs.iter().map(|blob| blob.len() as u32).collect();
-    let table = seal_blob(
-        sealer,
-        BlobRef {
-            pack,
-            number: TABLE_NUMBER,
-        },
-        &compress(&encode(&lengths)?)?,
-    )?;
+    let table = seal_blob(sealer, table_of(pack), &compress(&encode(&lengths)?)?)?;
     let head = with_head(&(table.len() as u32).to_le_bytes());
     Ok([head.into(), table].into_iter().chain(blobs).collect())
 }
@@ -113,17 +113,7 @@ impl Table {
     pub(crate) fn read(sealer: &RecordSealer, pack: PackId, start: &[u8]) -> Result<Self> {
         let end = Self::end(pack, start)?;
         let sealed = start.get(HEAD_BYTES + 4..end).ok_or_else(|| Error::unreadable(&pack))?;
-        let lengths: Vec<u32> = decode(
-            &pack,
-            &open_blob(
-                sealer,
-                BlobRef {
-                    pack,
-                    number: TABLE_NUMBER,
-                },
-                sealed,
-            )?,
-        )?;
+        let lengths: Vec<u32> = decode(&pack, &open_blob(sealer, table_of(pack), sealed)?)?;
         let mut offsets = vec![end as u64];
         for length in lengths {
             offsets.push(offsets[offsets.len() - 1] + u64::from(length));

@@ -13,7 +13,7 @@ use serde::Serialize;
 use tokio::sync::Mutex;
 
 use crate::crew::Job;
-use crate::error::{Error, Result};
+use crate::error::{Result, unless_damaged};
 use crate::format::{BlobRef, PackId, Piece};
 use crate::pack;
 use crate::repository::{PackInfo, Repository};
@@ -28,9 +28,9 @@ pub(crate) type RunTag = [u8; 6];
 /// Pieces in the order of their inodes and indexes. A hash table of a million would take three
 /// times the memory while it grows.
 #[derive(Debug)]
-pub(crate) struct Uploaded(Vec<(InodeId, Piece)>);
+pub(crate) struct UploadedPieces(Vec<(InodeId, Piece)>);
 
-impl Uploaded {
+impl UploadedPieces {
     const fn key((inode, piece): &(InodeId, Piece)) -> (InodeId, u64) {
         (*inode, piece.index)
     }
@@ -44,8 +44,17 @@ impl Uploaded {
 /// A piece of a file within a blob: its inode, index, offset and length.
 pub(crate) type Part = (InodeId, u64, u32, u32);
 
+const fn piece(blob: BlobRef, (_, index, offset, length): Part) -> Piece {
+    Piece {
+        index,
+        blob,
+        offset,
+        length,
+    }
+}
+
 #[derive(Debug)]
-struct Open {
+struct OpenPack {
     id: PackId,
     blobs: Vec<Bytes>,
     bytes: usize,
@@ -61,7 +70,7 @@ enum Kind {
 
 #[derive(Debug, Default)]
 struct Packs {
-    open: [Option<Open>; 2],
+    open: [Option<OpenPack>; 2],
     uploads: VecDeque<Job<()>>,
     /// With their sizes.
     added: Vec<(PackId, u64)>,
@@ -84,7 +93,7 @@ impl Packer {
     }
 
     /// The pieces that earlier attempts of this run have uploaded.
-    pub(crate) async fn uploaded(&self, packs: &[PackInfo]) -> Result<Uploaded> {
+    pub(crate) async fn uploaded(&self, packs: &[PackInfo]) -> Result<UploadedPieces> {
         let mut found = Vec::new();
         for pack in packs.iter().map(|it| it.id).filter(|id| id.0.starts_with(&self.run)) {
             let read = async {
@@ -93,27 +102,15 @@ impl Packer {
                     .value::<Vec<(InodeId, Piece)>>(BlobRef { pack, number })
                     .await
             };
-            match read.await {
-                Ok(pieces) => found.extend(pieces),
-                Err(Error::Damaged { .. }) => {}
-                Err(error) => return Err(error),
-            }
+            found.extend(unless_damaged(read.await)?.unwrap_or_default());
         }
-        found.sort_unstable_by_key(Uploaded::key);
-        Ok(Uploaded(found))
+        found.sort_unstable_by_key(UploadedPieces::key);
+        Ok(UploadedPieces(found))
     }
 
     pub(crate) async fn add_data(&self, plain: &[u8], parts: &[Part]) -> Result<Vec<Piece>> {
         let blob = self.add(Kind::Data, plain, parts).await?;
-        Ok(parts
-            .iter()
-            .map(|&(_, index, offset, length)| Piece {
-                index,
-                blob,
-                offset,
-                length,
-            })
-            .collect())
+        Ok(parts.iter().map(|&part| piece(blob, part)).collect())
     }
 
     pub(crate) async fn add_value(&self, value: &(impl Serialize + Sync + ?Sized)) -> Result<BlobRef> {
@@ -125,17 +122,8 @@ impl Packer {
         let mut packs = self.packs.lock().await;
         let mut open = packs.open[kind as usize].take().map_or_else(|| self.begin(), Ok)?;
         let blob = self.append(&mut open, &compressed)?;
-        open.pieces.extend(parts.iter().map(|&(inode, index, offset, length)| {
-            (
-                inode,
-                Piece {
-                    index,
-                    blob,
-                    offset,
-                    length,
-                },
-            )
-        }));
+        open.pieces
+            .extend(parts.iter().map(|&part| (part.0, piece(blob, part))));
         if open.bytes >= PACK_BYTES || open.blobs.len() >= PACK_BLOBS || open.pieces.len() >= PACK_PIECES {
             self.upload(&mut packs, open).await?;
         } else {
@@ -144,11 +132,11 @@ impl Packer {
         Ok(blob)
     }
 
-    fn begin(&self) -> Result<Open> {
+    fn begin(&self) -> Result<OpenPack> {
         let mut id = [0; 16];
         id.copy_from_slice(&fresh_secret()?[..16]);
         id[..self.run.len()].copy_from_slice(&self.run);
-        Ok(Open {
+        Ok(OpenPack {
             id: PackId(id),
             blobs: Vec::new(),
             bytes: 0,
@@ -156,7 +144,7 @@ impl Packer {
         })
     }
 
-    fn append(&self, open: &mut Open, compressed: &[u8]) -> Result<BlobRef> {
+    fn append(&self, open: &mut OpenPack, compressed: &[u8]) -> Result<BlobRef> {
         let blob = BlobRef {
             pack: open.id,
             number: open.blobs.len() as u32,
@@ -167,7 +155,7 @@ impl Packer {
         Ok(blob)
     }
 
-    async fn upload(&self, packs: &mut Packs, mut open: Open) -> Result<()> {
+    async fn upload(&self, packs: &mut Packs, mut open: OpenPack) -> Result<()> {
         let pieces = pack::compress(&pack::encode(&open.pieces)?)?;
         self.append(&mut open, &pieces)?;
         let (id, repository) = (open.id, Arc::clone(&self.repository));

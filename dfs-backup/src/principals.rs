@@ -121,14 +121,8 @@ pub async fn restore_principals(
         let mut user = user.clone();
         user.roles.retain(|role| wanted.roster.has_role(role));
         match (present.all.iter().find(|it| it.user.name == user.name), *standing) {
-            (None, Standing::Removed)
-            | (
-                Some(Principal {
-                    standing: Standing::Removed,
-                    ..
-                }),
-                _,
-            ) => {}
+            (None, Standing::Removed) => {}
+            (Some(found), _) if found.standing == Standing::Removed => {}
             (None, _) => changes.push(PrincipalChange::Add(user, kind.clone())),
             (Some(found), Standing::Removed) if how == Principalship::Mirror => {
                 changes.push(PrincipalChange::Remove(found.id, user.name));

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use dfs_common::{ClusterId, Retention, Timestamp};
 use serde::Serialize;
 
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, unless_damaged};
 use crate::format::{BlobRef, Manifest, PackId};
 use crate::lock::Lock;
 use crate::pack::{self, Table};
@@ -114,10 +114,7 @@ pub async fn prune(repository: &Arc<Repository>, pruning: &Pruning) -> Result<Pr
             sweep.remove(&format!("backups/{id}")).await?;
         }
         for PackInfo { id: pack, size, .. } in repository.packs().await? {
-            report.freed_bytes += match sweep.pack(pack, size).await {
-                Err(Error::Damaged { .. }) => 0,
-                freed => freed?,
-            };
+            report.freed_bytes += unless_damaged(sweep.pack(pack, size).await)?.unwrap_or(0);
         }
         if !pruning.is_dry_run {
             repository.store.remove_leftovers()?;

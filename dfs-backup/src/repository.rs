@@ -55,6 +55,8 @@ impl PackInfo {
 
 type Cache<K, V> = Mutex<LruCache<K, Arc<OnceCell<V>>>>;
 
+#[derive(derive_more::Debug)]
+#[debug("Repository({})", store.location)]
 pub struct Repository {
     pub(crate) store: Store,
     pub(crate) sealer: RecordSealer,
@@ -62,14 +64,9 @@ pub struct Repository {
     blobs: Cache<BlobRef, Bytes>,
 }
 
-impl std::fmt::Debug for Repository {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Repository({})", self.store.location)
-    }
-}
-
 /// The checksum tells damage from a wrong passphrase.
-fn read_configuration(name: &str, bytes: &[u8]) -> Result<Configuration> {
+async fn read_configuration(store: &Store, name: &str) -> Result<Configuration> {
+    let bytes = store.get(name).await?;
     let (checked, sum) = bytes.split_last_chunk::<32>().ok_or_else(|| Error::unreadable(&name))?;
     match pack::split_head(checked).filter(|_| blake3::hash(checked) == *sum) {
         Some((FORMAT_VERSION, body)) => pack::decode(&name, body),
@@ -83,9 +80,8 @@ fn read_configuration(name: &str, bytes: &[u8]) -> Result<Configuration> {
 
 /// The first copy that is sound, or the error of the first.
 async fn find_configuration(store: &Store) -> Result<Configuration> {
-    let read = async |name| read_configuration(name, &store.get(name).await?);
-    match read(CONFIGURATIONS[0]).await {
-        Err(first @ Error::Damaged { .. }) => read(CONFIGURATIONS[1]).await.map_err(|_| first),
+    match read_configuration(store, CONFIGURATIONS[0]).await {
+        Err(first @ Error::Damaged { .. }) => read_configuration(store, CONFIGURATIONS[1]).await.map_err(|_| first),
         first => first,
     }
 }
@@ -94,10 +90,7 @@ impl Repository {
     pub async fn init(location: &Location, passphrase: &str) -> Result<()> {
         if let Location::Directory(path) = location {
             let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(path);
-            made.map_err(|error| Error::Store {
-                url: location.to_string(),
-                reason: error.to_string(),
-            })?;
+            made.map_err(|error| Error::of_store(location, &error))?;
         }
         let store = Store::open(location).await?;
         let is_taken = match store.with_encoded_prefix() {
@@ -125,22 +118,16 @@ impl Repository {
     pub async fn open(location: &Location, passphrase: &str) -> Result<Arc<Self>> {
         let mut store = Store::open(location).await?;
         let mut found = find_configuration(&store).await;
-        if let (
-            Err(Error::Damaged {
-                fault: Fault::Missing, ..
-            }),
-            Some(encoded),
-        ) = (&found, store.with_encoded_prefix())
+        if found.as_ref().is_err_and(|error| error.has_fault(Fault::Missing))
+            && let Some(encoded) = store.with_encoded_prefix()
         {
             found = find_configuration(&encoded).await;
             store = encoded;
         }
-        let configuration = found.map_err(|error| match error {
-            Error::Damaged {
-                fault: Fault::Missing, ..
-            } => Error::NoRepository(location.to_string()),
-            error => error,
-        })?;
+        let configuration = match found {
+            Err(error) if error.has_fault(Fault::Missing) => return Err(Error::NoRepository(location.to_string())),
+            found => found?,
+        };
         let key = passphrase::recipient(passphrase, &configuration.salt)?.open(KEY_PURPOSE, &configuration.key);
         Self::with_key(store, &key.map_err(|_| Error::WrongPassphrase(location.to_string()))?)
     }
@@ -168,13 +155,7 @@ impl Repository {
     pub(crate) async fn check_configurations(&self) -> Vec<Error> {
         let mut errors = Vec::new();
         for name in CONFIGURATIONS {
-            errors.extend(
-                self.store
-                    .get(name)
-                    .await
-                    .and_then(|bytes| read_configuration(name, &bytes))
-                    .err(),
-            );
+            errors.extend(read_configuration(&self.store, name).await.err());
         }
         errors
     }
@@ -216,9 +197,7 @@ impl Repository {
         for id in self.backup_ids().await? {
             match self.manifest(&id).await {
                 Ok(manifest) => sound.push(manifest),
-                Err(Error::Damaged {
-                    fault: Fault::Missing, ..
-                }) => {}
+                Err(error) if error.has_fault(Fault::Missing) => {}
                 Err(error @ Error::Damaged { .. }) => damaged.push(error),
                 Err(error) => return Err(error),
             }
@@ -280,10 +259,7 @@ impl Repository {
     pub(crate) async fn blob(&self, blob: BlobRef) -> Result<Vec<u8>> {
         match self.read_once(blob).await {
             // A prune may have written the pack again since its table was read.
-            Err(Error::Damaged {
-                fault: Fault::Unreadable,
-                ..
-            }) => {
+            Err(error) if error.has_fault(Fault::Unreadable) => {
                 self.forget_table(blob.pack);
                 self.read_once(blob).await
             }

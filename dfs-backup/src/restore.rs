@@ -9,9 +9,9 @@ use crate::copy::{Action, Copier, Directory, Existing, Inode, Options, Original}
 use crate::destination::{Lists, LocalTarget, Owners, Reach, cluster_directory};
 use crate::error::{Error, Result};
 use crate::format::Manifest;
-use crate::local::Excluded;
+use crate::local::XattrFilter;
 use crate::repository::Repository;
-use crate::source::{InSnapshot, Stored};
+use crate::source::{InSnapshot, StoredNode};
 use crate::tally::Tally;
 
 /// A directory that exists.
@@ -51,8 +51,8 @@ pub struct BackupRestore<'a> {
 }
 
 impl BackupRestore<'_> {
-    fn root(&self) -> Stored {
-        Stored::new(self.repository, self.manifest.root.clone(), None)
+    fn root(&self) -> StoredNode {
+        StoredNode::new(self.repository, self.manifest.root.clone(), None)
     }
 
     async fn steps(&self, path: &[ValidName]) -> Result<Option<Vec<(ValidName, Arc<dyn Original>)>>> {
@@ -79,7 +79,7 @@ impl BackupRestore<'_> {
                 let local = LocalTarget {
                     owners: Owners::IfPermitted,
                     lists: Lists::Unknown,
-                    excluded: Excluded::default(),
+                    excluded: XattrFilter::default(),
                 };
                 Ok((copier, local.open(path)?))
             }

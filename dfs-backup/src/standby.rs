@@ -6,20 +6,19 @@
 use std::sync::Arc;
 
 use dfs_common::planted::{self, Bug};
-use dfs_common::wire::namespace::Caller;
 use dfs_common::wire::snapshots::{SnapshotChange, Standby};
-use dfs_common::{ErrorCode, InodeId, ValidName};
+use dfs_common::{InodeId, ValidName};
 
 use crate::cluster::Cluster;
 use crate::copy::{Action, Contents, Copier, Existing, Options, Sample};
-use crate::destination::{Reach, cluster_directory};
+use crate::destination::{ROOT, Reach};
 use crate::error::{Error, Result, unless_damaged};
 use crate::format::Manifest;
 use crate::moves::{self, Attempt, is_volume};
 use crate::principals::{Principalship, restore_principals};
 use crate::repository::Repository;
 use crate::restore::{Extent, in_cluster};
-use crate::source::{Earlier, Stored};
+use crate::source::{BaseMatch, StoredNode};
 use crate::tally::Tally;
 
 #[derive(Debug)]
@@ -34,10 +33,10 @@ pub struct Follower {
 
 /// A restore that is due.
 #[derive(Debug)]
-pub struct Due {
+pub struct PendingRestore {
     pub manifest: Manifest,
     /// The backup that the files come from, if it has the same inode numbers.
-    base: Option<(Manifest, Earlier)>,
+    base: Option<(Manifest, BaseMatch)>,
     /// A restore was interrupted, and its backup is gone.
     forgets_last: bool,
 }
@@ -49,7 +48,7 @@ impl Follower {
         let (known, found) = (self.standby().await?, cluster.resolve(*anchor, path).await?);
         match &known {
             // A follower may have died while it replaced the directory.
-            Some(known) if found != Some(known.target) && self.exists(known.target).await? => {
+            Some(known) if found != Some(known.target) && cluster.exists(known.target).await? => {
                 let url = &known.url;
                 return Err(Error::Usage(format!(
                     "this standby follows {url} into another directory"
@@ -77,27 +76,12 @@ impl Follower {
             .await?)
     }
 
-    async fn exists(&self, directory: InodeId) -> Result<bool> {
-        match self.cluster.attributes(directory).await {
-            Err(Error::Cluster(error)) if matches!(error.code, ErrorCode::NotFound | ErrorCode::StaleInode) => {
-                Ok(false)
-            }
-            found => Ok(found?.nlink > 0),
-        }
-    }
-
     async fn make_target(&self) -> Result<InodeId> {
         let (cluster, mut at) = (&self.cluster, self.target.0);
         for name in &self.target.1 {
             at = match cluster.resolve(at, std::slice::from_ref(name)).await? {
                 Some(inode) => inode,
-                None => {
-                    cluster
-                        .client
-                        .mkdir(Caller { uid: 0, gid: 0 }, at, name, 0o755)
-                        .await?
-                        .inode
-                }
+                None => cluster.client.mkdir(ROOT, at, name, 0o755).await?.inode,
             };
         }
         Ok(cluster.attributes(at).await?.inode)
@@ -123,7 +107,7 @@ impl Follower {
 
     /// A restore that was interrupted comes first, because the files equal no backup till then.
     /// Otherwise it is the newest backup, if its id comes after `after`.
-    pub async fn due(&mut self, standby: &Standby, after: &str) -> Result<Option<Due>> {
+    pub async fn due(&mut self, standby: &Standby, after: &str) -> Result<Option<PendingRestore>> {
         let mut restored = standby.restored.as_ref().map(|(id, _)| id);
         let interrupted = standby.restoring.as_ref().filter(|_| !standby.is_incomplete());
         let mut next = self.manifest(interrupted).await?;
@@ -140,10 +124,10 @@ impl Follower {
         let base = last
             .filter(is_same_line)
             .map(|last| match (&standby.restoring, last.skipped) {
-                (None, 0) => (last, Earlier::Exactly),
-                _ => (last, Earlier::Roughly),
+                (None, 0) => (last, BaseMatch::Exactly),
+                _ => (last, BaseMatch::Roughly),
             });
-        Ok(Some(Due {
+        Ok(Some(PendingRestore {
             manifest,
             base,
             forgets_last: restored.is_none(),
@@ -163,8 +147,8 @@ impl Follower {
 
     /// After a problem, the files count as equal to no backup, and the next one is compared in
     /// full.
-    pub async fn restore(&self, mut standby: Standby, due: Due, tally: &Arc<Tally>) -> Result<()> {
-        let (Due { manifest, .. }, cluster) = (&due, &self.cluster);
+    pub async fn restore(&self, mut standby: Standby, due: PendingRestore, tally: &Arc<Tally>) -> Result<()> {
+        let (PendingRestore { manifest, .. }, cluster) = (&due, &self.cluster);
         let moves = match &due.base {
             Some((base, _)) => moves::between(&self.repository, &base.root, &manifest.root).await?,
             None => Vec::new(),
@@ -186,7 +170,7 @@ impl Follower {
         .await?;
         let is_replaced = self.replace_target(&mut standby, &due).await?;
         let base = due.base.clone().filter(|_| !is_replaced);
-        let root = Stored::new(
+        let root = StoredNode::new(
             &self.repository,
             manifest.root.clone(),
             base.map(|(it, how)| (it.root, how)),
@@ -209,7 +193,7 @@ impl Follower {
 
     /// The copier cannot replace its own target, as it must to make it a volume or a plain
     /// directory. Returns whether that was done.
-    async fn replace_target(&self, standby: &mut Standby, due: &Due) -> Result<bool> {
+    async fn replace_target(&self, standby: &mut Standby, due: &PendingRestore) -> Result<bool> {
         let (cluster, Some(name)) = (&self.cluster, self.target.1.last()) else {
             return Ok(false);
         };
@@ -221,10 +205,7 @@ impl Follower {
             _ => false,
         };
         if is_wrong && due.manifest.skipped == 0 {
-            cluster_directory(cluster, parent, Reach::Standby)
-                .await?
-                .remove(name)
-                .await?;
+            moves::remove(cluster, parent, name).await?;
             target = self.make_target().await?;
         }
         if target == standby.target {
@@ -234,7 +215,7 @@ impl Follower {
         self.update(standby).await.map(|()| true)
     }
 
-    async fn copy(&self, standby: &Standby, root: Stored, options: Options, tally: &Arc<Tally>) -> Result<()> {
+    async fn copy(&self, standby: &Standby, root: StoredNode, options: Options, tally: &Arc<Tally>) -> Result<()> {
         let (target, copier) = ((&self.cluster, standby.target), Copier::new(options, Arc::clone(tally)));
         let (copier, directory) = in_cluster(target, (Reach::Standby, Extent::Whole), copier).await?;
         copier.whole(&(Arc::new(root) as _), &directory).await
@@ -256,7 +237,7 @@ impl Follower {
             contents: Contents::Compared(sample(manifest.root.totals().bytes)),
             ..Options::new(Action::Check, Existing::Mirror)
         };
-        let root = Stored::new(&self.repository, manifest.root.clone(), None);
+        let root = StoredNode::new(&self.repository, manifest.root.clone(), None);
         self.copy(&standby, root, options, tally).await?;
         // Damage of the repository, or a prune meanwhile, says nothing about the files.
         if tally.has_differences() {

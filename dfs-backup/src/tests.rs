@@ -10,7 +10,7 @@ use crate::copy::Original;
 use crate::format::{BLOB_MAX_BYTES, BlobRef, Body, Entry, Manifest, Node, PackId, Page, Piece, Pieces, Totals};
 use crate::pack::{self, Table};
 use crate::packer::Packer;
-use crate::source::Stored;
+use crate::source::StoredNode;
 use crate::{Location, Repository};
 
 const BLOB: BlobRef = BlobRef {
@@ -149,7 +149,7 @@ async fn a_shared_blob_is_read_once_while_many_directories_are_restored() {
     let read = async |file: &Arc<dyn Original>| file.content().await.unwrap().read(0).await.unwrap().remove(0).bytes;
     let (packer, mut pages) = (Packer::new(Arc::clone(&repository), [0; 6]), Vec::new());
     for _ in 0..40 {
-        let directory = Stored::new(&repository, directory_of_two_blobs(&packer).await, None);
+        let directory = StoredNode::new(&repository, directory_of_two_blobs(&packer).await, None);
         let packs = packer.finish().await.unwrap();
         let page = directory.list().await.unwrap().next().await.unwrap().unwrap();
         assert_eq!(read(&page[0].1).await, "a");

@@ -30,6 +30,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
 use dfs_admin::PathRequest;
+use dfs_admin::cluster::chain::{ChainRequest, ChainVerification};
 use dfs_admin::cluster::health::EventsRequest;
 use dfs_admin::cluster::session::SessionRequest;
 use dfs_admin::keys::retire::ShredRequest;
@@ -176,6 +177,9 @@ pub(crate) enum Verb {
     /// --trash)
     #[command(subcommand)]
     Trash(TrashVerb),
+    /// Removals of whole trees by the cluster: start, list, cancel
+    #[command(subcommand)]
+    Removal(volumes::RemovalVerb),
     /// Leases on a file or directory: list the mounts that may use it without asking
     #[command(subcommand)]
     Lease(LeaseVerb),
@@ -312,12 +316,7 @@ pub(crate) enum ChainVerb {
     /// List every chain with its epoch and members
     List(ShowArgs),
     /// Show one chain
-    Show {
-        /// Number of the chain
-        id: u32,
-        #[command(flatten)]
-        show: ShowArgs,
-    },
+    Show(Query<ChainRequest>),
     /// Print chains and resyncs as they change, until interrupted
     Watch {
         /// Print once and exit
@@ -333,15 +332,7 @@ pub(crate) enum ChainVerb {
         show: ShowArgs,
     },
     /// Compare all replicas by version and digest
-    Verify {
-        /// Chains to compare [default: all]
-        ids: Vec<u32>,
-        /// Also read and hash the stored data, not only compare what is recorded about it
-        #[arg(long)]
-        deep: bool,
-        #[command(flatten)]
-        show: ShowArgs,
-    },
+    Verify(Query<ChainVerification>),
 }
 
 #[derive(Debug, Subcommand)]

@@ -3,6 +3,7 @@
 use clap::Args;
 use dfs_admin::{Admin, Empty, Method, NewToken, Receipt};
 use dfs_command::{ClusterArgs, Code, Outcome, ShowArgs, block_on, output};
+use dfs_daemon::running::local_mounts;
 use futures_util::future::LocalBoxFuture;
 use serde::Serialize;
 
@@ -23,6 +24,12 @@ pub(crate) struct Action<R: Args> {
     #[command(flatten)]
     pub(crate) cluster: ClusterArgs,
 }
+
+/// Lets operations ask the mounts of this machine for their traces and logs.
+pub(crate) fn observer(cluster: &ClusterArgs) -> Admin {
+    Admin::for_command(cluster).with_local_mounts(local_mounts(cluster))
+}
+
 pub(crate) fn call<R, A>(cluster: &ClusterArgs, method: Method<R, A>, request: &R) -> Outcome<A> {
     call_as(&Admin::for_command(cluster), method, request)
 }

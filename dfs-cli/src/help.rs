@@ -50,6 +50,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "quota",
             "policy",
             "trash",
+            "removal",
             "clone",
             "txn",
             "warm",

@@ -3,13 +3,15 @@
 use dfs_admin::Admin;
 use dfs_admin::machine::list::MachineView;
 use dfs_admin::machine::tokens::JoinTokenView;
-use dfs_command::{Code, Outcome, Table, output};
+use dfs_command::{Code, Outcome, output};
 use dfs_setup::machine::home::Home;
 use dfs_setup::machine::{departed, services};
+use itertools::Itertools;
 
 use crate::args::machines::MachineVerb;
 use crate::calling;
 use crate::cluster::stopping;
+use crate::columns::Columns;
 
 pub(crate) fn run(verb: &MachineVerb) -> Outcome {
     match verb {
@@ -29,28 +31,24 @@ pub(crate) fn run(verb: &MachineVerb) -> Outcome {
 }
 
 fn print(views: &[MachineView]) {
-    output::table(
-        ["MACHINE", "STATE", "DUTY", "RACK", "SITE", "USED", "TOTAL", "SERVERS"],
-        views,
-        |it| {
-            [
-                it.name.clone(),
-                output::coloured(it.state),
-                output::or_dash(&it.duties.iter().map(ToString::to_string).collect::<Vec<_>>()),
-                output::or_dash(it.rack.as_slice()),
-                output::or_dash(it.site.as_slice()),
-                output::bytes(it.used_bytes),
-                output::bytes(it.total_bytes),
-                it.servers.join(" "),
-            ]
-        },
-    );
+    Columns::of(views)
+        .column("MACHINE", |it| &it.name)
+        .column("STATE", |it| output::coloured(it.state))
+        .optional("DUTY", |it| (!it.duties.is_empty()).then(|| it.duties.iter().join(",")))
+        .optional("RACK", |it| it.rack.as_ref())
+        .optional("SITE", |it| it.site.as_ref())
+        .column("USED", |it| output::bytes(it.used_bytes))
+        .column("TOTAL", |it| output::bytes(it.total_bytes))
+        .column("SERVERS", |it| it.servers.join(" "))
+        .print();
 }
 
 fn print_tokens(views: &[JoinTokenView]) {
-    let mut table = Table::new(&["ID", "ADMITS", "USES LEFT", "UNTIL", "BY"]);
-    for it in views {
-        table.row([&it.id, &it.admits, &it.uses_left.to_string(), &it.until, &it.by].map(String::clone));
-    }
-    table.print();
+    Columns::of(views)
+        .column("ID", |it| &it.id)
+        .column("ADMITS", |it| &it.admits)
+        .column("USES LEFT", |it| it.uses_left)
+        .column("UNTIL", |it| &it.until)
+        .column("BY", |it| &it.by)
+        .print();
 }

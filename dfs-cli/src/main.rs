@@ -11,7 +11,7 @@ mod bench;
 mod bundle;
 mod calling;
 mod cluster;
-mod compliance;
+mod columns;
 mod conflicts;
 mod csi;
 mod feed;
@@ -24,6 +24,7 @@ mod machine;
 mod members;
 mod namespace;
 mod observe;
+mod own_mount;
 mod planner;
 mod principals;
 mod profile;
@@ -44,12 +45,15 @@ use dfs_daemon::server::serve;
 use dfs_setup::init;
 use dfs_setup::members::credentials;
 
+use crate::args::compliance::ComplianceVerb;
 use crate::args::members::ClientVerb;
 use crate::args::observe::DebugVerb;
+use crate::args::principals::UserVerb;
+use crate::args::sla::SlaVerb;
 use crate::args::{Cli, Verb};
 use crate::cluster::{chain, chunks, health, node, resync, scrub, session, tables, verify};
 use crate::namespace::{access, du, lease, lock, policy, quota, trash, volume};
-use crate::principals::token;
+use crate::principals::{token, users};
 
 fn main() -> std::process::ExitCode {
     // Only the owner may read data, logs and credentials, whatever the shell's umask is.
@@ -63,7 +67,11 @@ fn main() -> std::process::ExitCode {
 fn command(cli: &Cli) -> Outcome {
     match &cli.verb {
         Verb::Dev(verb) => dfs_setup::dev::run(verb),
-        Verb::Mount(arguments) => mounting::mount(arguments, &cli.log, &cli.tracing),
+        Verb::Mount(it) => mounting::mount(it, &cli.log, &cli.tracing).inspect(|_| {
+            if it.temporary {
+                own_mount::clear_away(&it.mount_point);
+            }
+        }),
         Verb::Umount(arguments) => mounting::umount(arguments),
         Verb::GuardMount(arguments) => guard::run(arguments),
         Verb::Import(arguments) => import::run(arguments),
@@ -85,9 +93,9 @@ fn command(cli: &Cli) -> Outcome {
         },
         Verb::Shred(arguments) => arguments.print(Admin::shred, keys::show::print),
         Verb::Storage(arguments) => serve::storage(arguments, &cli.tracing),
-        Verb::Status(arguments) => tables::show(arguments),
+        Verb::Status(arguments) => calling::list(arguments, Admin::status, tables::print_status),
         Verb::Health(arguments) => health::run(arguments),
-        Verb::Events(arguments) => health::events(arguments),
+        Verb::Events(arguments) => arguments.print(Admin::events, |all| health::print_events(all)),
         Verb::Risk(arguments) => planner::risk::run(arguments),
         Verb::Plan(arguments) => planner::plan::run(arguments),
         Verb::Chain(verb) => chain::run(verb),
@@ -103,6 +111,7 @@ fn command(cli: &Cli) -> Outcome {
         Verb::Resync(verb) => resync::run(verb),
         Verb::Session(verb) => session::run(verb),
         Verb::Upgrade(verb) => upgrade::run(verb),
+        Verb::Removal(verb) => volume::removal(verb),
         Verb::Trash(verb) => trash::run(verb),
         Verb::Lease(verb) => lease::run(verb),
         Verb::Lock(verb) => lock::run(verb),
@@ -120,9 +129,10 @@ fn command(cli: &Cli) -> Outcome {
         Verb::Where(arguments) => arguments.print(Admin::locate, chunks::print),
         Verb::Verify(arguments) => verify::run(arguments),
         Verb::Policy(verb) => policy::run(verb),
-        Verb::User(verb) => principals::users::user(verb),
-        Verb::Service(verb) => principals::users::service(verb),
-        Verb::Host(verb) => principals::users::host(verb),
+        Verb::User(UserVerb::Any(verb)) => users::run(verb, &users::USERS),
+        Verb::User(UserVerb::Login(verb)) => members::ways::set(verb),
+        Verb::Service(verb) => users::run(verb, &users::SERVICES),
+        Verb::Host(verb) => users::run(verb, &users::HOSTS),
         Verb::Role(verb) => principals::roster::role(verb),
         Verb::Group(verb) => principals::roster::group(verb),
         Verb::Quota(verb) => quota::run(verb),
@@ -130,14 +140,17 @@ fn command(cli: &Cli) -> Outcome {
         Verb::Volume(verb) => volume::run(verb),
         Verb::Acl(verb) => access::run(verb),
         Verb::Audit(verb) => audit::run(verb),
-        Verb::Compliance(verb) => compliance::run(verb),
+        Verb::Compliance(ComplianceVerb::Report(it)) => it.print(Admin::compliance_report, |report| {
+            output::document(report.to_string().trim_end());
+        }),
         Verb::Sync(args) => files::make_durable(&Place::of_directory(&args.path)?.mount.mount_point).map(|()| Code::Ok),
         Verb::Conflicts(verb) => conflicts::run(verb),
         Verb::Why(arguments) => observe::why::run(arguments),
         Verb::Top(arguments) => observe::top::run(arguments),
         Verb::Logs(arguments) => observe::logs::run(arguments),
         Verb::Trace(verb) => observe::traces::run(verb),
-        Verb::Sla(verb) => sla::run(verb),
+        Verb::Sla(SlaVerb::Record(arguments)) => sla::record::run(arguments),
+        Verb::Sla(SlaVerb::Report(arguments)) => sla::report::run(arguments),
         Verb::Console(arguments) => web::console(arguments),
         Verb::History(arguments) => arguments.print(Admin::history, observe::history::print),
         Verb::Csi(verb) => csi::run(verb),

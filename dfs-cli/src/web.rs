@@ -48,6 +48,9 @@ async fn listen(address: SocketAddr, arguments: &WebArgs) -> Outcome<Server> {
         (certificate, scheme) = (Some(Box::new(move || tls.config()) as Certificate), "https");
     }
     raise_descriptors();
+    if let Some(address) = arguments.metrics {
+        dfs_metrics::export(dfs_metrics::Process::Api, address, |_| ()).context("--metrics")?;
+    }
     let listener = TcpListener::bind(address)
         .await
         .with_context(|| format!("cannot listen on {address}; choose another address with --listen"))?;
@@ -77,28 +80,19 @@ pub(crate) fn console(arguments: &ConsoleArgs) -> Outcome {
         form: token()?,
     };
     serve(async {
-        let Server {
-            api,
-            listener,
-            certificate,
-            url,
-        } = listen(arguments.listen, &arguments.web).await?;
-        if certificate.is_none() && !arguments.listen.ip().is_loopback() {
+        let server = listen(arguments.listen, &arguments.web).await?;
+        if server.certificate.is_none() && !arguments.listen.ip().is_loopback() {
             output::complain("without --tls-cert, others on the network can read its tokens, and nobody can log in");
         }
-        let (who, stop) = (api.callers.owner().identity.name, on_signal()?);
+        let (who, url, stop) = (server.api.callers.owner().identity.name, server.url, on_signal()?);
         output::line(&format!("To act as {who}: {url}/?token={}", tokens.administrator));
         output::line(&format!("Only to look:    {url}/?token={}", tokens.viewer));
-        dfs_console::serve(
-            listener,
-            Options {
-                api,
-                tokens,
-                certificate,
-            },
-            stop.cancelled(),
-        )
-        .await?;
+        let options = Options {
+            api: server.api,
+            tokens,
+            certificate: server.certificate,
+        };
+        dfs_console::serve(server.listener, options, stop.cancelled()).await?;
         Ok(Code::Ok)
     })
 }

@@ -55,7 +55,8 @@ const RETRY: Duration = Duration::from_millis(100);
 const MAX_PLACES: u64 = 1 << 20;
 
 /// A connection for tools. It has a session only while it resolves a path.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("AdminClient {{ .. }}")]
 pub struct AdminClient {
     network: ClientNetwork,
     leader: Arc<Leader>,
@@ -69,12 +70,6 @@ pub struct AdminClient {
     token: Option<String>,
     /// Nodes that did not answer before a deadline.
     silent: Arc<Mutex<BTreeSet<StorageId>>>,
-}
-
-impl std::fmt::Debug for AdminClient {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("AdminClient").finish_non_exhaustive()
-    }
 }
 
 /// What a comparison of replicas looks at.
@@ -174,17 +169,23 @@ impl AdminClient {
         self.leader.status(Instant::now() + self.deadline).await
     }
 
-    /// Sends the group a command that only an administrator may give. `patience` is additional time
-    /// for commands that take the group longer.
-    fn have_done<'a>(
-        &'a self,
-        request: &'a MetaRequest,
-        patience: Duration,
-        what: &'a (dyn Fn() -> String + Sync),
-    ) -> BoxFuture<'a, Result<()>> {
+    /// Asks the leader of the metadata group. `what` names the request in errors.
+    async fn ask(&self, request: &MetaRequest, what: &str) -> Result<MetaResponse> {
+        let (deadline, what) = (Instant::now() + self.deadline, || what.to_owned());
+        self.leader.ask(request, deadline, Duration::ZERO, &what).await
+    }
+
+    /// Sends the group a command that only an administrator may give.
+    fn have_done<'a>(&'a self, update: Update, what: &'a str) -> BoxFuture<'a, Result<()>> {
+        self.have_done_within(update, Duration::ZERO, what)
+    }
+
+    /// The same, where `patience` is additional time for commands that take the group longer.
+    fn have_done_within<'a>(&'a self, update: Update, patience: Duration, what: &'a str) -> BoxFuture<'a, Result<()>> {
+        let request = update.once();
         Box::pin(async move {
-            let deadline = Instant::now() + self.deadline;
-            match self.leader.ask(request, deadline, patience, what).await? {
+            let (deadline, what) = (Instant::now() + self.deadline, || what.to_owned());
+            match self.leader.ask(&request, deadline, patience, &what).await? {
                 MetaResponse::Administered => Ok(()),
                 _ => Err(mismatch("metadata server")),
             }
@@ -196,20 +197,14 @@ impl AdminClient {
     /// # Errors
     /// Why the group refuses it, and what to do instead.
     pub async fn administer(&self, node: StorageId, action: NodeAction) -> Result<()> {
-        let request = Update::Administer { node, action }.once();
-        let what = || format!("administration of storage-{node}");
-        self.have_done(&request, Duration::ZERO, &what).await
+        let update = Update::Administer { node, action };
+        let what = format!("administration of storage-{node}");
+        self.have_done(update, &what).await
     }
 
     /// The sessions of all mounts, in order of ids.
     pub async fn sessions(&self) -> Result<Vec<SessionStatus>> {
-        let what = || "the list of sessions".to_owned();
-        let deadline = Instant::now() + self.deadline;
-        match self
-            .leader
-            .ask(&MetaRequest::Sessions, deadline, Duration::ZERO, &what)
-            .await?
-        {
+        match self.ask(&MetaRequest::Sessions, "the list of sessions").await? {
             MetaResponse::Sessions(sessions) => Ok(sessions),
             _ => Err(mismatch("metadata server")),
         }
@@ -219,21 +214,11 @@ impl AdminClient {
     pub async fn leases(&self, path: &[u8]) -> Result<Vec<(SessionId, LeaseKind)>> {
         let names = path.split(|&byte| byte == b'/').filter(|name| !name.is_empty());
         let names = names.map(ValidName::new).collect::<Result<_, _>>()?;
-        let what = || "the leases on a file".to_owned();
-        let deadline = Instant::now() + self.deadline;
-        match self
-            .leader
-            .ask(
-                &MetaRequest::Leases {
-                    top: self.top,
-                    path: names,
-                },
-                deadline,
-                Duration::ZERO,
-                &what,
-            )
-            .await?
-        {
+        let request = MetaRequest::Leases {
+            top: self.top,
+            path: names,
+        };
+        match self.ask(&request, "the leases on a file").await? {
             MetaResponse::Leases(leases) => leases.ok_or_else(|| ErrorCode::NotFound.into()),
             _ => Err(mismatch("metadata server")),
         }
@@ -241,31 +226,24 @@ impl AdminClient {
 
     /// Ends a session at once. Its mount loses its locks and leases, and whatever it had not sent.
     pub async fn evict_session(&self, session: SessionId) -> Result<()> {
-        let what = || format!("the end of session {session}");
-        self.have_done(&Update::EvictSession(session).once(), Duration::ZERO, &what)
-            .await
+        let what = format!("the end of session {session}");
+        self.have_done(Update::EvictSession(session), &what).await
     }
 
     /// Pauses copying to members that are out of sync.
     pub async fn pause_resyncs(&self) -> Result<()> {
-        self.set_resyncs_paused(Update::PauseResyncs(true).once()).await
+        self.have_done(Update::PauseResyncs(true), "a pause of resyncs").await
     }
 
     /// Goes on copying to members that are out of sync.
     pub async fn resume_resyncs(&self) -> Result<()> {
-        self.set_resyncs_paused(Update::PauseResyncs(false).once()).await
-    }
-
-    async fn set_resyncs_paused(&self, request: MetaRequest) -> Result<()> {
-        let what = || "a pause of resyncs".to_owned();
-        self.have_done(&request, Duration::ZERO, &what).await
+        self.have_done(Update::PauseResyncs(false), "a pause of resyncs").await
     }
 
     /// From now on storage nodes acknowledge no write below `level`.
     pub async fn set_write_floor(&self, level: Level) -> Result<()> {
-        let request = Update::SetWriteFloor(level).once();
-        let what = || "the lowest level of writes".to_owned();
-        self.have_done(&request, Duration::ZERO, &what).await
+        let update = Update::SetWriteFloor(level);
+        self.have_done(update, "the lowest level of writes").await
     }
 
     /// Tells the group where a metadata server is. With a higher issue, another machine takes the
@@ -274,20 +252,19 @@ impl AdminClient {
     /// # Errors
     /// Why the group refuses it, and what to do instead.
     pub async fn move_meta(&self, server: MetaId, place: MetaPlace) -> Result<()> {
-        let request = Update::MoveServer {
+        let update = Update::MoveServer {
             server: server.into(),
             place,
-        }
-        .once();
-        let what = || format!("moving meta-{server}");
-        self.have_done(&request, self.deadline, &what).await
+        };
+        let what = format!("moving meta-{server}");
+        self.have_done_within(update, self.deadline, &what).await
     }
 
     /// Freezes the metadata, so that its servers can start in the other mode: Byzantine mode if
     /// they run Raft, and the reverse. Nothing changes until they have.
     pub async fn convert_meta(&self) -> Result<()> {
-        let what = || "the conversion of the metadata group".to_owned();
-        self.have_done(&Update::Convert.once(), self.deadline, &what).await
+        self.have_done_within(Update::Convert, self.deadline, "the conversion of the metadata group")
+            .await
     }
 
     /// Every conflict that is remembered, open or resolved, ordered by file and with the files'
@@ -481,14 +458,12 @@ impl AdminClient {
 
     /// Answers many questions about inodes, in one session.
     pub async fn read_all(&self, reads: &[NamespaceRead]) -> Result<Vec<Result<NamespaceAnswer>>> {
-        let what = || "questions about inodes".to_owned();
         self.in_session(async |session| {
             let mut all = Vec::with_capacity(reads.len());
             for reads in reads.chunks(READS_MAX) {
                 let reads = reads.to_vec();
-                let deadline = Instant::now() + self.deadline;
                 let request = MetaRequest::Read { session, reads };
-                match self.leader.ask(&request, deadline, Duration::ZERO, &what).await? {
+                match self.ask(&request, "questions about inodes").await? {
                     MetaResponse::Read(answers) => all.extend(answers),
                     _ => return Err(mismatch("metadata server")),
                 }
@@ -500,35 +475,28 @@ impl AdminClient {
 
     /// Does something in a session of its own.
     async fn in_session<T>(&self, work: impl AsyncFnOnce(SessionId) -> Result<T>) -> Result<T> {
-        let what = || "session of a tool".to_owned();
+        let what = "session of a tool";
         let open = Update::OpenSession {
             label: "admin tool".to_owned(),
             token: self.token.clone(),
         }
         .once();
-        let deadline = Instant::now() + self.deadline;
-        let MetaResponse::SessionOpened { session, notices, .. } =
-            self.leader.ask(&open, deadline, Duration::ZERO, &what).await?
-        else {
+        let MetaResponse::SessionOpened { session, notices, .. } = self.ask(&open, what).await? else {
             return Err(mismatch("metadata server"));
         };
         self.network.hear(&notices);
         let outcome = work(session).await;
         let close = MetaRequest::CloseSession { session };
-        let deadline = Instant::now() + self.deadline;
-        let _ = self.leader.ask(&close, deadline, Duration::ZERO, &what).await;
+        let _ = self.ask(&close, what).await;
         outcome
     }
 
     /// The inodes that point to these data ids. Data without a file is left out.
     pub async fn data_owners(&self, data: &[DataId]) -> Result<BTreeMap<DataId, InodeId>> {
-        let what = || "the files of chunks".to_owned();
         let mut all = BTreeMap::new();
         for data in data.chunks(DATA_OWNERS_MAX) {
             let request = MetaRequest::DataOwners(data.to_vec());
-            let deadline = Instant::now() + self.deadline;
-            let MetaResponse::DataOwners(owners) = self.leader.ask(&request, deadline, Duration::ZERO, &what).await?
-            else {
+            let MetaResponse::DataOwners(owners) = self.ask(&request, "the files of chunks").await? else {
                 return Err(mismatch("metadata server"));
             };
             all.extend(

@@ -31,7 +31,7 @@ use dfs_common::{
     Location, RequestId, Result, SequenceNumber, SessionId, SnapshotSlot, StorageId, VolumeId,
 };
 use dfs_crypto::Signer;
-use dfs_file::seen::Seen;
+use dfs_file::seen::SeenVersions;
 use dfs_net::BoxFuture;
 use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
@@ -39,7 +39,7 @@ use tokio::time::Instant;
 use crate::meta::Session;
 use crate::network::ClientNetwork;
 use crate::routing::RoutingCache;
-use changes::{Changes, Changing};
+use changes::{ChangeGuard, Changes};
 use members::{Ask, Target, of_head};
 use reason::Reason;
 use turns::Turns;
@@ -52,7 +52,7 @@ pub(crate) struct Chunks {
     routing: Arc<RoutingCache>,
     session: Arc<Session>,
     sequence: AtomicU64,
-    seen: Mutex<Seen>,
+    seen: Mutex<SeenVersions>,
     /// Chains that this mount has ever changed at ONE.
     at_one: Mutex<BTreeSet<ChainId>>,
     changes: Changes,
@@ -66,7 +66,7 @@ pub(crate) struct Chunks {
 }
 
 /// A member's answer.
-struct Answered {
+struct MemberAnswer {
     node: StorageId,
     /// The epoch of the request. The chain acknowledged it in this epoch or a later one.
     epoch: Epoch,
@@ -75,7 +75,7 @@ struct Answered {
 }
 
 /// Blocks of a chunk as one member has them.
-pub(crate) struct Found {
+pub(crate) struct MemberBlocks {
     pub(crate) node: StorageId,
     /// The version of the chunk; `NONE` if the member does not know the chunk.
     pub(crate) version: ChunkVersion,
@@ -126,7 +126,7 @@ pub(crate) enum Durability {
 
 /// A mutation's position in the history of its chain.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Written {
+pub(crate) struct WriteReceipt {
     pub(crate) version: ChunkVersion,
     pub(crate) epoch: Epoch,
 }
@@ -166,7 +166,7 @@ impl Chunks {
         &self.routing
     }
 
-    fn begin_change(&self, (chain, data): (ChainId, DataId), level: Level) -> Changing<'_> {
+    fn begin_change(&self, (chain, data): (ChainId, DataId), level: Level) -> ChangeGuard<'_> {
         if level == Level::One {
             self.at_one.lock().insert(chain);
         }
@@ -221,21 +221,16 @@ impl Chunks {
         mutation: &Mutation,
         payload: Bytes,
         deadline: Instant,
-    ) -> Result<Written> {
+    ) -> Result<WriteReceipt> {
         let _changing = self.begin_change((chain, chunk.data), level);
         // Those ahead of it end by their deadlines, which are earlier or little later.
         let _turn = self.turns.take(chunk).await;
         let id = self.request_id(session, chain);
         let what = || format!("{} inode {inode} chunk {}", doing(mutation), chunk.index);
         let ask = Ask {
-            inode,
-            chain,
             level,
-            target: Target::Head,
             lane: Lane::Bulk,
-            deadline,
-            avoid: &[],
-            what: &what,
+            ..of_head((chain, inode), deadline, &what)
         };
         let request = MutateRequest {
             chain,
@@ -265,7 +260,7 @@ impl Chunks {
             StorageResponse::Mutated { version } => {
                 self.seen.lock().note(chunk, version);
                 let epoch = answer.epoch;
-                Ok(Written { version, epoch })
+                Ok(WriteReceipt { version, epoch })
             }
             _ => Err(Reason::Mismatch("a mutation").into()),
         }
@@ -280,19 +275,8 @@ impl Chunks {
         (first, blocks): (BlockIndex, u32),
         (session, write_level): (SessionId, Level),
         deadline: Instant,
-    ) -> Result<Found> {
-        let request = ReadRequest {
-            inode,
-            chain,
-            chunk,
-            first,
-            blocks,
-            level: Level::Quorum,
-            not_before: ChunkVersion::NONE,
-            session,
-            snapshot: inode.snapshot(),
-            only_digest: false,
-        };
+    ) -> Result<MemberBlocks> {
+        let request = ReadRequest::new(chain, (inode, chunk), (first, blocks), (session, Level::Quorum));
         // The write level, since the write that follows needs that many members.
         self.read_from(Target::Head, write_level, request, &[], deadline).await
     }
@@ -306,19 +290,11 @@ impl Chunks {
         (session, level): (SessionId, Level),
         avoid: &[StorageId],
         deadline: Instant,
-    ) -> Result<Found> {
+    ) -> Result<MemberBlocks> {
         let turn = (chunk.data.spread() as usize).wrapping_add(chunk.index.0 as usize);
         let mut request = ReadRequest {
-            inode,
-            chain,
-            chunk,
-            first,
-            blocks,
-            level,
-            not_before: ChunkVersion::NONE,
-            session,
             snapshot,
-            only_digest: false,
+            ..ReadRequest::new(chain, (inode, chunk), (first, blocks), (session, level))
         };
         let mut target = Target::Reader { turn };
         if level == Level::One {
@@ -357,7 +333,7 @@ impl Chunks {
         read: ReadRequest,
         avoid: &'a [StorageId],
         deadline: Instant,
-    ) -> BoxFuture<'a, Result<Found>> {
+    ) -> BoxFuture<'a, Result<MemberBlocks>> {
         Box::pin(async move {
             let found = match &self.distrust {
                 Some(distrust) => {
@@ -377,7 +353,7 @@ impl Chunks {
         read: ReadRequest,
         avoid: &[StorageId],
         deadline: Instant,
-    ) -> Result<Found> {
+    ) -> Result<MemberBlocks> {
         let (inode, chunk) = (read.inode, read.chunk);
         let what = || format!("read of inode {inode} chunk {}", chunk.index);
         let ask = Ask {
@@ -392,7 +368,7 @@ impl Chunks {
         };
         let answer = self.drive(&ask, &|epoch| read.in_epoch(epoch), &[]).await?;
         match answer.response {
-            StorageResponse::Read { runs, version } => Ok(Found {
+            StorageResponse::Read { runs, version } => Ok(MemberBlocks {
                 node: answer.node,
                 version,
                 runs,
@@ -418,14 +394,8 @@ impl Chunks {
             _ => format!("fsync of inode {inode}"),
         };
         let ask = Ask {
-            inode,
-            chain,
             level,
-            target: Target::Head,
-            lane: Lane::Control,
-            deadline,
-            avoid: &[],
-            what: &what,
+            ..of_head((chain, inode), deadline, &what)
         };
         let build = |epoch| StorageRequest::Sync {
             chain,
@@ -455,14 +425,8 @@ impl Chunks {
         let _changing = self.begin_change((chain, data), level);
         let what = || format!("truncate of inode {inode} from chunk {from}");
         let ask = Ask {
-            inode,
-            chain,
             level,
-            target: Target::Head,
-            lane: Lane::Control,
-            deadline,
-            avoid: &[],
-            what: &what,
+            ..of_head((chain, inode), deadline, &what)
         };
         let build = |epoch, warrant| StorageRequest::RemoveRange {
             chain,
@@ -553,16 +517,8 @@ impl Chunks {
         deadline: Instant,
     ) -> Result<bool> {
         let request = ReadRequest {
-            inode,
-            chain,
-            chunk,
-            first: BlockIndex(0),
-            blocks: 1,
-            level: Level::One,
             not_before: version,
-            session,
-            snapshot: inode.snapshot(),
-            only_digest: false,
+            ..ReadRequest::new(chain, (inode, chunk), (BlockIndex(0), 1), (session, Level::One))
         };
         match self.read_from(Target::Head, Level::One, request, &[], deadline).await {
             Ok(_) => Ok(false),
@@ -591,6 +547,26 @@ struct ReadRequest {
 }
 
 impl ReadRequest {
+    const fn new(
+        chain: ChainId,
+        (inode, chunk): (InodeId, ChunkId),
+        (first, blocks): (BlockIndex, u32),
+        (session, level): (SessionId, Level),
+    ) -> Self {
+        Self {
+            inode,
+            chain,
+            chunk,
+            first,
+            blocks,
+            level,
+            not_before: ChunkVersion::NONE,
+            session,
+            snapshot: inode.snapshot(),
+            only_digest: false,
+        }
+    }
+
     const fn in_epoch(self, epoch: Epoch) -> StorageRequest {
         StorageRequest::Read {
             chain: self.chain,

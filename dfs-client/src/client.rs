@@ -28,7 +28,7 @@ use dfs_common::wire::meta::{ClusterStatus, MetaRequest};
 use dfs_common::wire::namespace::{Attributes, Caller, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead};
 use dfs_common::wire::upgrade::UpgradeRequest;
 use dfs_common::{ClusterId, InodeId, Result};
-use dfs_tasks::inline::{self, Started};
+use dfs_tasks::inline::{self, StartOutcome};
 use dfs_tasks::trace;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -39,7 +39,7 @@ use crate::kernel::Kernel;
 use crate::leader::{Leader, mismatch};
 use crate::meta::refusals::ReportedUpTo;
 use crate::mount::Mount;
-use crate::mount::cached::Cached;
+use crate::mount::cached::ChunkCache;
 use crate::network::ClientNetwork;
 
 /// One mount. Clones share it; the background tasks end with the last clone.
@@ -94,8 +94,8 @@ impl std::fmt::Debug for Client {
 /// Runs `work` to its end even if the caller goes away.
 pub(crate) async fn detached<T: Send + 'static>(work: impl Future<Output = Result<T>> + Send + 'static) -> Result<T> {
     match inline::start(dfs_tasks::erased(trace::follow(work))) {
-        Started::Done(outcome) => outcome?,
-        Started::Waiting(task) => task.await?,
+        StartOutcome::Done(outcome) => outcome?,
+        StartOutcome::Waiting(task) => task.await?,
     }
 }
 
@@ -213,7 +213,7 @@ impl Client {
     pub fn use_cache(&self, cache: Arc<DiskCache>) {
         self.mount()
             .cache
-            .get_or_init(|| Cached::new(cache, self.shared.identity.0));
+            .get_or_init(|| ChunkCache::new(cache, self.shared.identity.0));
     }
 
     /// Says where this machine stands, so that reads prefer replicas near it.

@@ -144,7 +144,7 @@ impl Client {
         }
         let stop = CancellationToken::new();
         let kernel = Arc::new(Kernel::new(Arc::clone(&leader)));
-        let tended = Tended {
+        let tended = TaskContext {
             mount: Arc::clone(&mount),
             kernel: Arc::clone(&kernel),
             routing,
@@ -208,8 +208,8 @@ async fn begin_resumed(session: &Arc<Session>, handover: &Handover, deadline: In
 
 /// Starts the background tasks, which run until `stop`. Their state lies in the structures that
 /// they share, so that a task which panics can be started again.
-fn start_tasks(tended: &Tended, stop: &CancellationToken) {
-    let task = |name, work: fn(Tended, CancellationToken) -> BoxFuture<'static, ()>| {
+fn start_tasks(tended: &TaskContext, stop: &CancellationToken) {
+    let task = |name, work: fn(TaskContext, CancellationToken) -> BoxFuture<'static, ()>| {
         let tended = tended.clone();
         let until = stop.clone();
         keep(name, stop.clone(), move || work(tended.clone(), until.clone()));
@@ -239,7 +239,7 @@ fn start_tasks(tended: &Tended, stop: &CancellationToken) {
 
 /// What the background tasks of a mount share.
 #[derive(Clone)]
-struct Tended {
+struct TaskContext {
     mount: Arc<Mount>,
     kernel: Arc<Kernel>,
     routing: Arc<RoutingCache>,

@@ -30,22 +30,22 @@ const END_PATIENCE: Duration = Duration::from_millis(SESSION_LEASE_MS);
 const LATE_END: Duration = Duration::from_millis(200);
 const LATE_END_STEP: Duration = Duration::from_millis(2);
 
-/// A program that is about to start. If this is dropped before [`Starting::has_handle`], the
+/// A program that is about to start. If this is dropped before [`ProgramStart::has_handle`], the
 /// program does not start.
-pub(crate) struct Starting {
+pub(crate) struct ProgramStart {
     mount: Arc<Mount>,
     inode: InodeId,
     has_handle: bool,
 }
 
-impl Starting {
+impl ProgramStart {
     /// From now on the release of the program's handle ends it.
     pub(crate) fn has_handle(mut self) {
         self.has_handle = true;
     }
 }
 
-impl Drop for Starting {
+impl Drop for ProgramStart {
     fn drop(&mut self) {
         if !self.has_handle {
             self.mount.program_ends(self.inode);
@@ -73,8 +73,8 @@ impl Client {
 
 impl Mount {
     /// To be called before a program starts from this file. [`Mount::program_ends`] must follow.
-    pub(crate) async fn program_starts(self: &Arc<Self>, inode: InodeId) -> Starting {
-        let starting = Starting {
+    pub(crate) async fn program_starts(self: &Arc<Self>, inode: InodeId) -> ProgramStart {
+        let starting = ProgramStart {
             mount: Arc::clone(self),
             inode,
             has_handle: false,

@@ -56,20 +56,16 @@ enum Reason {
     Mismatch,
 }
 
-impl dfs_common::Reason for Reason {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::Shredded(_) | Self::NoVersion(..) | Self::NotConfigured => ErrorCode::NoKey,
-            Self::NotFetched(_) => ErrorCode::KeyMisbound,
-            Self::Waiting => ErrorCode::Timeout,
-            Self::Mismatch => ErrorCode::BadMessage,
-        }
-    }
-}
+dfs_common::error_code!(Reason {
+    Shredded | NoVersion | NotConfigured => NoKey,
+    NotFetched => KeyMisbound,
+    Waiting => Timeout,
+    Mismatch => BadMessage,
+});
 
 /// The last fetch of a volume's KEKs.
 #[derive(Clone, Copy)]
-struct Fetched {
+struct KekFetch {
     claim: KeyClaim,
     /// When the key service would begin a new version.
     current_until: Instant,
@@ -79,32 +75,28 @@ struct Fetched {
     revision: KeyRevision,
 }
 
-struct Known {
+struct KeyCache {
     ring: Keyring,
-    fetched: BTreeMap<VolumeId, Fetched>,
+    fetched: BTreeMap<VolumeId, KekFetch>,
     /// The last revision that the metadata leader has named, and the last that was followed.
     announced: KeyRevision,
     followed: KeyRevision,
 }
 
 /// The keys of a mount or a tool.
+#[derive(derive_more::Debug)]
+#[debug("Keys(..)")]
 pub struct Keys {
     cluster: ClusterId,
     service: Option<GroupLeader>,
     /// One fetch at a time, so that an old answer never replaces a newer one.
     turn: Semaphore,
-    known: Mutex<Known>,
+    known: Mutex<KeyCache>,
     outdated: Notify,
     ciphers: Mutex<Ciphers>,
     /// Only directories outside the default volume. These never change their volume.
     volumes: Mutex<LruCache<InodeId, VolumeId>>,
     next_number: AtomicU64,
-}
-
-impl std::fmt::Debug for Keys {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Keys(..)")
-    }
 }
 
 impl Keys {
@@ -113,7 +105,7 @@ impl Keys {
             cluster,
             service,
             turn: Semaphore::new(1),
-            known: Mutex::new(Known {
+            known: Mutex::new(KeyCache {
                 ring,
                 fetched: BTreeMap::new(),
                 announced: KeyRevision(0),
@@ -283,7 +275,7 @@ impl Keys {
                 .and_modify(|it| *it = inode.min(*it))
                 .or_insert(inode);
         }
-        let both = |&Fetched { claim, .. }: &Fetched| {
+        let both = |&KekFetch { claim, .. }: &KekFetch| {
             let other = oldest.get(&claim.volume).filter(|&&inode| inode != claim.inode);
             other
                 .map(|&inode| KeyClaim { inode, ..claim })
@@ -315,7 +307,7 @@ impl Keys {
     }
 
     pub(crate) fn is_prepared(&self, claim: KeyClaim) -> bool {
-        let is_current = |fetched: &Fetched| fetched.claim.session == claim.session;
+        let is_current = |fetched: &KekFetch| fetched.claim.session == claim.session;
         self.service.is_none() || self.known.lock().fetched.get(&claim.volume).is_some_and(is_current)
     }
 
@@ -359,7 +351,7 @@ impl Keys {
             let KeyResponse::Keks(answer) = answer else {
                 return Err(Reason::Mismatch.into());
             };
-            let fetched = Fetched {
+            let fetched = KekFetch {
                 claim,
                 current_until: Instant::now() + Duration::from_secs(answer.current_for_s.into()),
                 is_due: false,
@@ -370,7 +362,7 @@ impl Keys {
         })
     }
 
-    fn set(&self, volume: VolumeId, keks: Keks, fetched: Option<Fetched>) {
+    fn set(&self, volume: VolumeId, keks: Keks, fetched: Option<KekFetch>) {
         let mut known = self.known.lock();
         known.fetched.remove(&volume);
         known.fetched.extend(fetched.map(|fetched| (volume, fetched)));
@@ -388,7 +380,7 @@ impl Keys {
     pub(crate) fn hear(&self, session: SessionId, announced: KeyRevision) {
         let mut known = self.known.lock();
         known.announced = known.announced.max(announced);
-        let is_old = |fetched: &Fetched| fetched.is_due || fetched.claim.session != session;
+        let is_old = |fetched: &KekFetch| fetched.is_due || fetched.claim.session != session;
         if known.followed < known.announced || known.fetched.values().any(is_old) {
             self.outdated.notify_one();
         }
@@ -416,7 +408,7 @@ impl Keys {
         };
         for (
             volume,
-            Fetched {
+            KekFetch {
                 claim,
                 is_due,
                 revision,

@@ -16,7 +16,7 @@ use dfs_common::wire::meta::{ClusterStatus, MetaRequest, MetaResponse};
 use dfs_common::{Error, ErrorCode, MetaId, Result, RetryClass, Role};
 use dfs_lease::Renewal;
 use dfs_net::BoxFuture;
-use dfs_net::group::{Hedged, hedge};
+use dfs_net::group::{HedgeWinner, hedge};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -212,19 +212,19 @@ impl Leader {
                 };
                 let time = (attempt_time + patience).min(remaining);
                 let answer = match self.ask_with_hedge(server, request, time, patience).await {
-                    Heard::First(answer) => {
+                    AskOutcome::First(answer) => {
                         if matches!(&answer, Ok(response) if !matches!(response, MetaResponse::NotLeader { .. })) {
                             *self.heard.lock() = Some((server.0, Instant::now()));
                         }
                         answer
                     }
-                    Heard::Other(by, answer) => {
+                    AskOutcome::Other(by, answer) => {
                         // The fate of the first attempt is unknown.
                         repeated = true;
                         self.search.lock().leads(by);
                         answer
                     }
-                    Heard::Leads(leader, address) => {
+                    AskOutcome::Leads(leader, address) => {
                         repeated = true;
                         let (now_ms, mut search) = (self.now_ms(), self.search.lock());
                         search.failed(server.0, now_ms);
@@ -279,7 +279,7 @@ impl Leader {
 }
 
 /// The result of asking one server, and the others while it was silent.
-enum Heard {
+enum AskOutcome {
     First(Result<MetaResponse>),
     /// Another server answered as the leader.
     Other(MetaId, Result<MetaResponse>),
@@ -314,7 +314,7 @@ impl Leader {
         request: &MetaRequest,
         time: Duration,
         patience: Duration,
-    ) -> Heard {
+    ) -> AskOutcome {
         let preferred = self.network.meta(first, request, time);
         tokio::pin!(preferred);
         let others = self.search.lock().others(first.0);
@@ -325,29 +325,29 @@ impl Leader {
                 self.network.meta(other, request, HEDGE_TIME + patience).await
             };
             let answer = match hedge(preferred.as_mut(), pause, second).await {
-                Hedged::First(answer) => return Heard::First(answer),
-                Hedged::Second(answer) => answer,
+                HedgeWinner::First(answer) => return AskOutcome::First(answer),
+                HedgeWinner::Second(answer) => answer,
             };
             pause = HEDGE_EVERY;
             match answer {
                 Ok(MetaResponse::NotLeader { leader: Some((id, at)) }) if (id, at) != first => {
-                    return Heard::Leads(id, at);
+                    return AskOutcome::Leads(id, at);
                 }
                 // This server believes in the same leader, or knows none.
                 Ok(MetaResponse::NotLeader { .. }) => {}
-                Ok(response) => return Heard::Other(other.0, Ok(response)),
+                Ok(response) => return AskOutcome::Other(other.0, Ok(response)),
                 // A refusal by the leader. One that concerns only the server itself says nothing
                 // about the first.
                 Err(error)
                     if error.retry_class() == RetryClass::Fatal
                         && !matches!(error.code, ErrorCode::Unauthorized | ErrorCode::Incompatible) =>
                 {
-                    return Heard::Other(other.0, Err(error));
+                    return AskOutcome::Other(other.0, Err(error));
                 }
                 Err(_) => {}
             }
         }
-        Heard::First(preferred.await)
+        AskOutcome::First(preferred.await)
     }
 
     /// Waits until this server has not answered anything for [`ONLY_BUSY`].

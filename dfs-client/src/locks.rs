@@ -24,9 +24,9 @@ use dfs_net::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
 use crate::leader::unexpected;
-use crate::lock_table::known::{Claiming, Decider, FileLocks};
+use crate::lock_table::known::{ClaimGuard, Decider, FileLocks};
 use crate::lock_table::reason::Reason;
-use crate::lock_table::waiting::{ASK_FIRST, LockWait, Waiting};
+use crate::lock_table::waiting::{ASK_FIRST, LockWait, WaitGuard};
 use crate::meta::LOCKS_RECALLED;
 use crate::mount::Mount;
 use crate::mount::state::FileState;
@@ -50,7 +50,7 @@ impl Mount {
     ) -> Result<()> {
         let locks = self.locks.of(file.session, file.inode);
         let mut released = locks.released.subscribe();
-        let claiming = Claiming::begin(&locks, wanted.owner);
+        let claiming = ClaimGuard::begin(&locks, wanted.owner);
         let mut waiting = None;
         let mut has_waited_for_closes = false;
         let outcome = loop {
@@ -102,7 +102,7 @@ impl Mount {
                     Err(deadlock) => break Err(deadlock),
                 }
             }
-            let pause = waiting.as_ref().map_or(ASK_FIRST, Waiting::pause);
+            let pause = waiting.as_ref().map_or(ASK_FIRST, WaitGuard::pause);
             tokio::select! {
                 biased;
                 () = stop.cancelled() => break Err(ErrorCode::Interrupted.into()),
@@ -120,9 +120,9 @@ impl Mount {
     async fn try_lock(
         self: &Arc<Self>,
         file: &Arc<FileState>,
-        (locks, claiming): (&Arc<FileLocks>, &Claiming<'_>),
+        (locks, claiming): (&Arc<FileLocks>, &ClaimGuard<'_>),
         (wanted, wait): (FileLock, LockWait),
-        waiting: Option<&Waiting<'_>>,
+        waiting: Option<&WaitGuard<'_>>,
     ) -> Result<()> {
         let inode = file.inode;
         let refused = |refusal| Error::from(Reason::of(inode, &refusal));
@@ -287,7 +287,7 @@ impl Mount {
 
     /// Like `ask_about`, for a lock that a call waits for. Fails with `Deadlock` if it would wait
     /// forever.
-    async fn ask_awaited(&self, file: &FileState, lock: FileLock, waiting: &Waiting<'_>) -> Result<Option<FileLock>> {
+    async fn ask_awaited(&self, file: &FileState, lock: FileLock, waiting: &WaitGuard<'_>) -> Result<Option<FileLock>> {
         let inode = file.inode;
         let request = MetaRequest::AwaitedLock(AwaitedLock {
             inode,

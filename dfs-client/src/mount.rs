@@ -19,10 +19,10 @@ use dfs_common::{ChainId, FileHandleId, InodeId, Level, Result, SessionId};
 use dfs_crypto::nonce::NonceSource;
 use dfs_file::background::Background;
 use dfs_file::budget::Budget;
-use dfs_file::errseq::Seen;
+use dfs_file::errseq::ErrorCursor;
 use dfs_file::kernel_pages::KernelPages;
 use dfs_file::opens::ClosedFile;
-use dfs_file::pending::Unannounced;
+use dfs_file::pending::PendingChanges;
 use dfs_file::state::FileCore;
 use dfs_file::unsynced::{Durable, UnsyncedWrites};
 use dfs_net::BoxFuture;
@@ -101,7 +101,7 @@ pub(crate) struct Mount {
     /// For writes that are acknowledged and not yet both synced and committed.
     pub(crate) kept_room: Arc<Budget>,
     pub(crate) ahead_room: Arc<Semaphore>,
-    pub(crate) prefetched: Arc<prefetched::Prefetched>,
+    pub(crate) prefetched: Arc<prefetched::PrefetchCache>,
     pub(crate) files: Mutex<Files>,
     pub(crate) background: Mutex<Background>,
     pub(crate) locks: Locks,
@@ -111,7 +111,7 @@ pub(crate) struct Mount {
     /// The kernel may still have pages from an earlier program.
     pub(crate) inherits_pages: std::sync::atomic::AtomicBool,
     pub(crate) kernel_pages: KernelPages,
-    pub(crate) cache: OnceLock<cached::Cached>,
+    pub(crate) cache: OnceLock<cached::ChunkCache>,
     /// How often this mount has lost its leases or its holds.
     pub(crate) lapses: AtomicU64,
     pub(crate) numbers: AtomicU64,
@@ -149,12 +149,12 @@ struct Closed {
 /// The errors that were reported through a handle: late writes that failed, and changes that the
 /// group refused after this mount had acknowledged them.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Reported {
-    pub(crate) late: Seen,
+pub(crate) struct ReportedErrors {
+    pub(crate) late: ErrorCursor,
     pub(crate) refused: ReportedUpTo,
 }
 
-impl Reported {
+impl ReportedErrors {
     pub(crate) fn max(self, other: Self) -> Self {
         Self {
             late: self.late.max(other.late),
@@ -168,12 +168,12 @@ pub(crate) struct Handle {
     pub(crate) file: Arc<FileState>,
     pub(crate) mode: OpenMode,
     /// Which errors its fsyncs have reported.
-    pub(crate) synced: Mutex<Reported>,
+    pub(crate) synced: Mutex<ReportedErrors>,
     /// Which errors its fsyncs or its closes have reported. If a process that inherited the
     /// descriptor closes it and gets an error, the next fsync of another process still fails.
-    pub(crate) closed: Mutex<Reported>,
+    pub(crate) closed: Mutex<ReportedErrors>,
     /// Which late errors its writes have returned.
-    pub(crate) seen_by_writes: Mutex<Seen>,
+    pub(crate) seen_by_writes: Mutex<ErrorCursor>,
     pub(crate) ahead: Mutex<Ahead>,
     /// The file's `change` as of which the kernel's cache is valid, once the kernel has handled the
     /// open of this file. The first request through the handle proves that it has. If the process
@@ -396,7 +396,7 @@ impl Mount {
         let is_gone = self.detach(file);
         let has_work = {
             let inner = file.inner.lock();
-            inner.is_closed() && (!is_gone || inner.unannounced() != Unannounced::Nothing)
+            inner.is_closed() && (!is_gone || inner.unannounced() != PendingChanges::Nothing)
         };
         if has_work {
             let (mount, file) = (Arc::clone(self), Arc::clone(file));
@@ -473,7 +473,7 @@ impl Mount {
 
     pub(crate) fn new_handle(&self, file: Arc<FileState>, mode: OpenMode, voids: Option<u64>) -> Arc<Handle> {
         file.inner.lock().watch_mut().is_mappable |= mode.read && mode.write;
-        let reported = Reported {
+        let reported = ReportedErrors {
             late: file.inner.lock().errors().sample(),
             refused: self.session.open_handle(file.inode),
         };

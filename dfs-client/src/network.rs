@@ -12,7 +12,7 @@ use dfs_common::config::ClusterConfig;
 use dfs_common::wire::Lane;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, Notices};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
-use dfs_common::{Error, ErrorCode, MetaId, Reason, Result, Role, StorageId};
+use dfs_common::{Error, ErrorCode, MetaId, Result, Role, StorageId};
 use dfs_crypto::Credentials;
 use dfs_net::{BootInstant, BoxFuture, Endpoint, GroupLeader, Urgency};
 use tokio::time::Instant;
@@ -275,11 +275,7 @@ fn now() -> (BootInstant, Instant) {
 #[error("no answer within {} ms", .0.as_millis())]
 struct NoAnswer(Duration);
 
-impl Reason for NoAnswer {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::Timeout
-    }
-}
+dfs_common::error_code!(NoAnswer => Timeout);
 
 async fn within<T>(deadline: Duration, reply: Reply<'_, T>) -> Result<T> {
     tokio::time::timeout(deadline, reply)

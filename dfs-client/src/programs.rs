@@ -7,14 +7,14 @@ use dfs_common::wire::meta::Run;
 
 /// Programs that run from one file.
 #[derive(Debug)]
-struct Running {
+struct RunningPrograms {
     handles: usize,
     number: u64,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Programs {
-    files: BTreeMap<InodeId, Running>,
+    files: BTreeMap<InodeId, RunningPrograms>,
     /// Number of the last start that the leader had to be told of.
     last: u64,
     /// Files whose last program has ended, while the leader has not confirmed that.
@@ -42,7 +42,7 @@ impl Programs {
         }
         self.last += 1;
         let number = self.last;
-        self.files.insert(inode, Running { handles: 1, number });
+        self.files.insert(inode, RunningPrograms { handles: 1, number });
         Some(Run { number, is_over: false })
     }
 
@@ -82,7 +82,7 @@ impl Programs {
 
     /// What a new leader has to know.
     pub(crate) fn all(&self) -> Vec<(InodeId, Run)> {
-        let run = |(&inode, running): (&InodeId, &Running)| {
+        let run = |(&inode, running): (&InodeId, &RunningPrograms)| {
             let number = running.number;
             (inode, Run { number, is_over: false })
         };

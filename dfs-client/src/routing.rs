@@ -40,11 +40,7 @@ const FAILED_MS: u64 = 50;
 #[error("this mount has not heard of chain table {0} in time")]
 struct UnknownTable(ChainTableId);
 
-impl dfs_common::Reason for UnknownTable {
-    fn code(&self) -> dfs_common::ErrorCode {
-        dfs_common::ErrorCode::Timeout
-    }
-}
+dfs_common::error_code!(UnknownTable => Timeout);
 
 pub(crate) struct RoutingCache {
     table: watch::Sender<Arc<RoutingTable>>,

@@ -41,12 +41,12 @@ struct Target {
     cipher: Arc<BlockCipher>,
     session: SessionId,
     level: Level,
-    _opened: Opened,
+    _opened: OpenGuard,
 }
 
-struct Opened(Client, InodeId);
+struct OpenGuard(Client, InodeId);
 
-impl Drop for Opened {
+impl Drop for OpenGuard {
     fn drop(&mut self) {
         self.0.mount().session.let_go(self.1);
     }
@@ -91,6 +91,8 @@ impl Target {
 
 /// Content that is being written, from its first byte to its last. Its file is removed when this is
 /// dropped, unless it has a name by then.
+#[derive(derive_more::Debug)]
+#[debug("Staged({})", self.inode())]
 pub struct Staged {
     target: Arc<Target>,
     /// Where `piece` begins.
@@ -102,14 +104,8 @@ pub struct Staged {
     versions: u64,
 }
 
-impl std::fmt::Debug for Staged {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Staged({})", self.inode())
-    }
-}
-
 impl Staged {
-    async fn new(opened: Opened, attributes: Attributes, offset: u64) -> Result<Self> {
+    async fn new(opened: OpenGuard, attributes: Attributes, offset: u64) -> Result<Self> {
         let client = opened.0.clone();
         let (mount, file) = (client.mount(), attributes.file.clone().ok_or(ErrorCode::IsDirectory)?);
         file.layout.check()?;
@@ -204,11 +200,9 @@ impl Staged {
             self.send().await?;
         }
         self.wait_for(0).await?;
-        let (mount, level, whose) = (
-            self.target.client.mount(),
-            self.target.level,
-            (self.target.session, self.inode()),
-        );
+        let mount = self.target.client.mount();
+        let level = self.target.level;
+        let whose = (self.target.session, self.inode());
         let unsynced = std::mem::take(&mut self.unsynced).into_iter();
         let syncs: Vec<_> = unsynced
             .map(|(chain, since)| mount.chunks.sync(chain, level, (since, level), whose, mount.deadline()))
@@ -219,15 +213,11 @@ impl Staged {
     /// Makes an empty file a clone of a whole open file. `false`: it has to be copied.
     pub async fn share(&mut self, caller: Caller, source: FileHandleId, length: u64) -> Result<bool> {
         let (client, inode) = (self.target.client.clone(), self.inode());
-        let (_, handle, _) = client
-            .open(
-                inode,
-                OpenMode {
-                    write: true,
-                    ..OpenMode::default()
-                },
-            )
-            .await?;
+        let mode = OpenMode {
+            write: true,
+            ..OpenMode::default()
+        };
+        let (_, handle, _) = client.open(inode, mode).await?;
         let shared = detached({
             let client = client.clone();
             async move {
@@ -263,7 +253,7 @@ impl Client {
             let (session, deadline) = (&client.mount().session, client.mount().deadline());
             session.check_writable([directory])?;
             let attributes = session.create_unnamed(Route::Unleased, caller, op, deadline).await?;
-            Staged::new(Opened(client.clone(), attributes.inode), attributes, 0).await
+            Staged::new(OpenGuard(client.clone(), attributes.inode), attributes, 0).await
         })
         .await
     }
@@ -271,18 +261,16 @@ impl Client {
     /// Writes into an existing file from the start of a block on. The caller must know that nobody
     /// else ever writes these blocks.
     pub async fn stage_into(&self, inode: InodeId, offset: u64) -> Result<Staged> {
-        let (mount, mode) = (
-            self.mount(),
-            OpenMode {
-                write: true,
-                ..OpenMode::default()
-            },
-        );
+        let mount = self.mount();
+        let mode = OpenMode {
+            write: true,
+            ..OpenMode::default()
+        };
         if !offset.is_multiple_of(BLOCK_SIZE_BYTES as u64) {
             return Err(ErrorCode::InvalidArgument.into());
         }
         mount.session.hold(inode)?;
-        let opened = Opened(self.clone(), inode);
+        let opened = OpenGuard(self.clone(), inode);
         mount.session.unreported(mount.deadline()).await;
         let attributes = mount.fetch_attributes(inode, mount.deadline()).await?;
         mount.check_rights(&attributes, mode).await?;
@@ -297,10 +285,8 @@ impl Client {
         atomic: Atomic,
         staged: &[&Staged],
     ) -> impl Future<Output = Result<()>> + use<> {
-        let (client, targets) = (
-            self.clone(),
-            staged.iter().map(|it| Arc::clone(&it.target)).collect::<Vec<_>>(),
-        );
+        let client = self.clone();
+        let targets = staged.iter().map(|it| Arc::clone(&it.target)).collect::<Vec<_>>();
         detached(async move {
             let (session, span) = (&client.mount().session, Span::step("commit"));
             if !atomic.steps.is_empty() {

@@ -58,7 +58,7 @@ impl FileReport {
         self.replicas.values().all(|replica| replica.bad.is_empty())
     }
 
-    fn add(&mut self, node: StorageId, chunk: ChunkIndex, found: Result<Found>) {
+    fn add(&mut self, node: StorageId, chunk: ChunkIndex, found: Result<ReplicaChunk>) {
         let replica = self.replicas.entry(node).or_default();
         match found {
             Ok(found) => {
@@ -96,7 +96,7 @@ impl<'a> From<&'a RootKey> for KeySource<'a> {
 }
 
 /// One chunk on one replica.
-struct Found {
+struct ReplicaChunk {
     version: ChunkVersion,
     blocks: u64,
     /// Of everything that was read.
@@ -220,7 +220,7 @@ struct Look<'a> {
 impl Look<'_> {
     /// What every serving member has of the chunk. Reads again while they differ, since writes may
     /// be in flight, or damage is being repaired.
-    async fn converged(&self) -> Vec<(StorageId, Result<Found>)> {
+    async fn converged(&self) -> Vec<(StorageId, Result<ReplicaChunk>)> {
         let until = Instant::now() + CONVERGE_WITHIN;
         loop {
             let mut all = Vec::new();
@@ -241,7 +241,7 @@ impl Look<'_> {
         }
     }
 
-    fn name_differences(&self, all: &mut [(StorageId, Result<Found>)]) {
+    fn name_differences(&self, all: &mut [(StorageId, Result<ReplicaChunk>)]) {
         let mut first: Option<(StorageId, ChunkVersion, blake3::Hash)> = None;
         for (node, found) in all {
             let Ok(found) = found else { continue };
@@ -261,9 +261,9 @@ impl Look<'_> {
         }
     }
 
-    async fn on_replica(&self, node: StorageId) -> Result<Found> {
+    async fn on_replica(&self, node: StorageId) -> Result<ReplicaChunk> {
         let mut digest = blake3::Hasher::new();
-        let mut found = Found {
+        let mut found = ReplicaChunk {
             version: ChunkVersion::NONE,
             blocks: 0,
             digest: digest.finalize(),
@@ -286,7 +286,7 @@ impl Look<'_> {
     }
 
     /// Reads the blocks of a part one by one, and reports the bad ones.
-    async fn each_block(&self, node: StorageId, part: (BlockIndex, u32), found: &mut Found) -> Result<()> {
+    async fn each_block(&self, node: StorageId, part: (BlockIndex, u32), found: &mut ReplicaChunk) -> Result<()> {
         let (first, blocks) = part;
         for block in first.0..first.0 + blocks {
             match self.part(node, (BlockIndex(block), 1)).await {

@@ -83,7 +83,25 @@ pub struct Member {
     pub address: HostPort,
 }
 
+/// Like [`parse`], for a name that may resolve only later.
+pub fn parse_unresolved(text: &str) -> Result<HostPort, String> {
+    let named = text
+        .trim()
+        .parse()
+        .ok()
+        .filter(|at: &HostPort| at.host.as_ref().is_some_and(|it| it != "localhost"));
+    named
+        .filter(|at| at.address.port() != 0)
+        .map_or_else(|| parse(text), Ok)
+}
+
+pub type AddressParser = fn(&str) -> Result<HostPort, String>;
+
 pub fn parse_member(text: &str) -> Outcome<Member> {
+    parse_member_with(text, parse)
+}
+
+pub fn parse_member_with(text: &str, parse: AddressParser) -> Outcome<Member> {
     let wrong = |why: &str| Failure::usage(format!("{text:?} is not ID=HOST:PORT, such as 1=10.0.0.1:7100: {why}"));
     let (id, address) = text.split_once('=').ok_or_else(|| wrong("no ="))?;
     let id: u64 = id.parse().map_err(|_| wrong("the id is not a number"))?;

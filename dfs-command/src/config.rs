@@ -12,7 +12,7 @@ use dfs_crypto::file::read_text;
 
 use crate::args::ClusterArgs;
 use crate::failure::{Code, Failure, Outcome};
-use crate::files::{self, CLUSTER_FILE, TEXT_MAX_BYTES};
+use crate::files::{self, CLUSTER_FILE, NODE_FILE, TEXT_MAX_BYTES};
 use crate::moment::now;
 use crate::{known, output};
 
@@ -156,12 +156,7 @@ pub fn with_moves_of_servers(mut loaded: ClusterFile) -> ClusterFile {
         return loaded;
     }
     let changed = |file: &Path| file.metadata().and_then(|it| it.modified()).ok();
-    let nodes = std::fs::read_dir(loaded.path.with_file_name("nodes"))
-        .into_iter()
-        .flatten()
-        .flatten();
-    let files = nodes.map(|entry| entry.path().join("node.toml"));
-    let later = files
+    let later = node_files(&loaded.path)
         .filter(|it| changed(it) > changed(&loaded.path) && node_as_written(it).is_some_and(|node| !node.stand_in));
     if let Some(Ok(newest)) = later.max_by_key(|it| changed(it)).map(|it| read(&it)) {
         for (server, at) in newest.config.servers() {
@@ -173,14 +168,22 @@ pub fn with_moves_of_servers(mut loaded: ClusterFile) -> ClusterFile {
     loaded
 }
 
+/// The configurations of the servers whose directories are beside this `cluster.toml`.
+pub fn node_files(cluster_file: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let homes = files::entries(&cluster_file.with_file_name("nodes"));
+    homes.map(|home| home.join(NODE_FILE)).filter(|file| file.exists())
+}
+
+/// The server after which a directory is named.
+pub fn server_in(home: &Path) -> Option<NodeName> {
+    home.file_name()?.to_str()?.parse().ok()
+}
+
 /// The configuration of the newest storage node in a machine's directory.
 pub fn storage_file(directory: &Path) -> Option<PathBuf> {
-    let nodes = std::fs::read_dir(directory.join("nodes")).ok()?.flatten();
-    let files = nodes.filter_map(|entry| {
-        let name: NodeName = entry.file_name().to_str()?.parse().ok()?;
-        Some((name, entry.path().join("node.toml"))).filter(|(_, file)| name.role == Role::Storage && file.exists())
-    });
-    files.max().map(|(_, file)| file)
+    let servers = node_files(&directory.join(CLUSTER_FILE)).filter_map(|file| Some((server_in(file.parent()?)?, file)));
+    let nodes = servers.filter(|(name, _)| name.role == Role::Storage);
+    nodes.max().map(|(_, file)| file)
 }
 
 /// Like [`find`], but a machine that has only disks asks as one of its storage nodes.

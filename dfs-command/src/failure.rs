@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use dfs_common::ErrorCode;
 use dfs_common::cause::with_sources;
+use itertools::Itertools;
 
 /// Exit codes of every command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,12 +83,8 @@ impl Failure {
 
     /// The message in one line: causes are joined, and line breaks in them are removed.
     pub fn line(&self) -> String {
-        let parts: Vec<_> = with_sources(&*self.error)
-            .lines()
-            .map(|line| line.trim().to_owned())
-            .filter(|line| !line.is_empty())
-            .collect();
-        parts.join("; ")
+        let text = with_sources(&*self.error);
+        text.lines().map(str::trim).filter(|line| !line.is_empty()).join("; ")
     }
 }
 

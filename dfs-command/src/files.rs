@@ -17,6 +17,9 @@ pub use dfs_client::config_file::expand;
 /// is complete.
 pub const CLUSTER_FILE: &str = "cluster.toml";
 
+/// The configuration in the directory of a server. It is written last too.
+pub const NODE_FILE: &str = "node.toml";
+
 /// The file among a user's credentials that has the user's name.
 pub const USER_FILE: &str = "user";
 
@@ -35,7 +38,10 @@ pub fn make_directory(path: &Path) -> anyhow::Result<()> {
 /// Creates a directory and those above it, so that every user can pass through. The umask of this
 /// program would allow nobody.
 pub fn make_public_directories(path: &Path) -> anyhow::Result<()> {
-    for directory in missing_directories(path).iter().rev() {
+    // The last ancestor of a relative path is empty.
+    let is_missing = |above: &&Path| !above.exists() && *above != Path::new("");
+    let missing: Vec<_> = path.ancestors().take_while(is_missing).collect();
+    for directory in missing.iter().rev() {
         fs::create_dir(directory)
             .and_then(|()| fs::set_permissions(directory, fs::Permissions::from_mode(0o755)))
             // A mount reports it late, and the caller may name it to the cluster at once.
@@ -43,14 +49,6 @@ pub fn make_public_directories(path: &Path) -> anyhow::Result<()> {
             .with_context(|| format!("cannot create {}", directory.display()))?;
     }
     Ok(())
-}
-
-/// The directories of an absolute path that do not exist, the deepest first.
-pub(crate) fn missing_directories(path: &Path) -> Vec<&Path> {
-    // The last ancestor of a relative path is empty.
-    path.ancestors()
-        .take_while(|above| !above.exists() && *above != Path::new(""))
-        .collect()
 }
 
 /// Creates a server's data directory, or takes over an existing one. No other user of the machine
@@ -107,6 +105,12 @@ pub fn login_directory() -> PathBuf {
     user_path("XDG_CONFIG_HOME", ".config").with_file_name("")
 }
 
+/// The paths in a directory, as far as it can be read.
+pub fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let readable = fs::read_dir(directory).into_iter().flatten().flatten();
+    readable.map(|entry| entry.path())
+}
+
 /// Whether a directory is empty, apart from what a new file system contains.
 pub fn is_empty(directory: &Path) -> std::io::Result<bool> {
     for entry in fs::read_dir(directory)? {
@@ -142,7 +146,6 @@ pub fn read_line() -> anyhow::Result<Option<String>> {
 
 /// Creates a directory for keys, which only its owner can access.
 pub fn make_private(path: &Path) -> anyhow::Result<()> {
-    use std::os::unix::fs::PermissionsExt;
     // Somebody may have opened one that is in use to the group of a service.
     if is_empty(path).is_ok_and(|empty| !empty) {
         return Ok(());

@@ -3,6 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
+use itertools::Itertools;
+
 use crate::files::{self, CLUSTER_FILE};
 
 /// Where `dev up` puts a cluster by default.
@@ -24,13 +26,7 @@ pub fn remember(directory: &Path) {
 
 /// Directories that may hold a development cluster, the last used one first.
 pub fn directories() -> Vec<PathBuf> {
-    let last = files::read_text(&last_used_file()).ok();
-    let last = last.map(|text| PathBuf::from(text.trim()));
-    let mut known: Vec<_> = last
-        .into_iter()
-        .filter(|path| path.join(CLUSTER_FILE).exists())
-        .collect();
-    known.push(default_directory());
-    known.dedup();
-    known
+    let last = files::read_text(&last_used_file()).ok().map(PathBuf::from);
+    let last = last.filter(|path| path.join(CLUSTER_FILE).exists());
+    last.into_iter().chain([default_directory()]).dedup().collect()
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use dfs_common::codec;
 use dfs_common::units::MAX_HEADER_SIZE_BYTES;
 use dfs_common::wire::observe::{Answer, Question};
-use dfs_fuse::Following;
+use dfs_fuse::Follower;
 use dfs_tasks::recorder::{self, Reason};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -103,7 +103,7 @@ pub async fn serve() {
 async fn answer_owner(mut stream: UnixStream, pid: u32) -> io::Result<()> {
     let question = timeout(DEADLINE, receive(&mut stream, QUESTION_MAX_BYTES)).await??;
     let following = match question {
-        Question::Follow(trace) => Some(Following::start(pid, trace).ok_or(io::ErrorKind::ResourceBusy)?),
+        Question::Follow(trace) => Some(Follower::start(pid, trace).ok_or(io::ErrorKind::ResourceBusy)?),
         _ => None,
     };
     timeout(DEADLINE, send(&mut stream, &dfs_tasks::observe(question))).await??;

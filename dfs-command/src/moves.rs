@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use dfs_client::members::{self, Membership, RollCall};
 use dfs_common::{Error, NodeName, Role};
+use itertools::Itertools;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::{self, ClusterFile};
@@ -21,28 +22,21 @@ pub async fn follow_once(loaded: &mut ClusterFile) -> Result<Membership, Error> 
         Membership::Current(moved) => moved,
         ended @ Membership::Ended(_) => return Ok(ended),
     };
-    for (server, to) in moved
-        .clone()
-        .into_iter()
-        .filter(|(server, _)| *server != credentials.name())
-    {
-        match config::move_server(&loaded.path, server, &to) {
+    for (&server, to) in moved.iter().filter(|(server, _)| **server != credentials.name()) {
+        match config::move_server(&loaded.path, server, to) {
             Ok(true) => tracing::info!("{} has the new address of {server}, {to}", loaded.path.display()),
             Ok(false) => {}
             Err(error) => tracing::debug!("the new address of {server} is not saved: {error:#}"),
         }
-        loaded.config.set_address(server, to);
+        loaded.config.set_address(server, to.clone());
     }
     Ok(Membership::Current(moved))
 }
 
 /// Whether two servers of a group share an address, as stand-ins do with the first.
 fn awaits_machines(loaded: &ClusterFile) -> bool {
-    let mut seen = std::collections::BTreeSet::new();
-    loaded
-        .config
-        .servers()
-        .any(|(name, at)| !seen.insert((name.role, at.address.ip())))
+    let mut places = loaded.config.servers().map(|(name, at)| (name.role, at.address.ip()));
+    !places.all_unique()
 }
 
 /// Greets the other metadata servers in a configuration, with its credentials.

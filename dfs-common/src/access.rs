@@ -13,10 +13,11 @@ use std::fmt;
 use std::ops::Range;
 use std::str::FromStr;
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use crate::cut::CutEpoch;
-use crate::error::{Error, ErrorCode};
+use crate::error::Error;
 use crate::id::{ChainTableId, DataId, NodeName, Role, SessionId};
 use crate::snapshot::SnapshotSlot;
 use crate::volume::VolumeId;
@@ -124,8 +125,9 @@ impl fmt::Display for PrincipalName {
 }
 
 /// What an access list grants.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize, derive_more::Debug)]
 #[serde(transparent)]
+#[debug("Permissions({self})")]
 pub struct Permissions(u8);
 
 impl Permissions {
@@ -169,12 +171,6 @@ impl fmt::Display for Permissions {
         let names: Vec<&str> = granted.map(|(_, name)| *name).collect();
         f.write_str(if names.is_empty() { "none" } else { "" })?;
         f.write_str(&names.join(","))
-    }
-}
-
-impl fmt::Debug for Permissions {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Permissions({self})")
     }
 }
 
@@ -269,21 +265,14 @@ pub fn usual_roles() -> impl Iterator<Item = PrincipalName> {
 }
 
 /// Whom an entry of an access list is about.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display)]
 pub enum Subject {
+    #[display("user:{_0}")]
     User(PrincipalName),
+    #[display("role:{_0}")]
     Role(PrincipalName),
+    #[display("everyone")]
     Everyone,
-}
-
-impl fmt::Display for Subject {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::User(name) => write!(f, "user:{name}"),
-            Self::Role(name) => write!(f, "role:{name}"),
-            Self::Everyone => f.write_str("everyone"),
-        }
-    }
 }
 
 impl FromStr for Subject {
@@ -345,13 +334,10 @@ impl AccessList {
             return (granted, Reason::User);
         }
         let of_role = |role: &PrincipalName| Some((role.clone(), *self.entries.get(&Subject::Role(role.clone()))?));
-        let roles: Vec<(PrincipalName, Permissions)> = user.roles.iter().filter_map(of_role).collect();
+        let (roles, granted): (Vec<_>, Vec<_>) = user.roles.iter().filter_map(of_role).unzip();
         if !roles.is_empty() {
-            let granted = roles.iter().fold(Permissions::NONE, |all, (_, more)| all.union(*more));
-            return (
-                granted,
-                Reason::Roles(roles.into_iter().map(|(role, _)| role).collect()),
-            );
+            let granted = granted.into_iter().fold(Permissions::NONE, Permissions::union);
+            return (granted, Reason::Roles(roles));
         }
         match self.entries.get(&Subject::Everyone) {
             Some(&granted) => (granted, Reason::Everyone),
@@ -404,16 +390,11 @@ impl FromStr for AccessList {
 pub struct AccessEpoch(pub u64);
 
 /// The key with which servers make and check capabilities, and the present epoch.
-#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize, derive_more::Debug)]
+#[debug("AccessKey(epoch {})", epoch.0)]
 pub struct AccessKey {
     pub epoch: AccessEpoch,
     pub secret: [u8; 32],
-}
-
-impl fmt::Debug for AccessKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "AccessKey(epoch {})", self.epoch.0)
-    }
 }
 
 /// Lets a user reach the data of one file in one session, or write that of files to come.
@@ -483,34 +464,21 @@ impl AccessKey {
 
     /// A capability of the present epoch.
     #[must_use]
-    pub fn grant(
-        &self,
-        user: UserId,
-        session: SessionId,
-        DataPlace {
-            data,
-            cut,
-            table,
-            volume,
-            snapshot,
-        }: DataPlace,
-        (read, write): (bool, bool),
-    ) -> Capability {
-        let mut capability = Capability {
+    pub fn grant(&self, user: UserId, session: SessionId, place: DataPlace, (read, write): (bool, bool)) -> Capability {
+        let capability = Capability {
             session,
-            data,
+            data: place.data,
             following: 0,
             read,
             write,
-            cut,
-            table,
-            volume,
-            snapshot,
+            cut: place.cut,
+            table: place.table,
+            volume: place.volume,
+            snapshot: place.snapshot,
             epoch: self.epoch,
             tag: [0; 16],
         };
-        capability.tag = self.tag(user, &capability);
-        capability
+        self.tagged(user, capability)
     }
 
     /// A capability for the data of the files that will get these reserved inode numbers.
@@ -527,8 +495,7 @@ impl AccessKey {
             .saturating_sub(numbers.start)
             .checked_sub(1)
             .filter(|&it| it > 0)?;
-        capability.tag = self.tag(user, &capability);
-        Some(capability)
+        Some(self.tagged(user, capability))
     }
 
     /// The same capability with the tag of this key.
@@ -580,11 +547,7 @@ enum Invalid<'a> {
     TooManyEntries(usize),
 }
 
-impl crate::error::Reason for Invalid<'_> {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::InvalidArgument
-    }
-}
+crate::error::error_code!(Invalid<'_> => InvalidArgument);
 
 #[cfg(test)]
 mod tests {

@@ -4,7 +4,6 @@
 //! source, so that callers can still inspect the type and the errno.
 
 use std::error::Error;
-use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
@@ -14,7 +13,7 @@ type Boxed = Box<dyn Error + Send + Sync>;
 /// a disk or a connection is reported to every caller that waited for it.
 ///
 /// As a `#[source]` field it yields the error itself, which can be downcast.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, derive_more::Display)]
 pub struct Cause(Arc<dyn Error + Send + Sync>);
 
 #[derive(Debug, thiserror::Error)]
@@ -49,12 +48,6 @@ impl Deref for Cause {
 
     fn deref(&self) -> &Self::Target {
         &*self.0
-    }
-}
-
-impl fmt::Display for Cause {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(&self.0, f)
     }
 }
 

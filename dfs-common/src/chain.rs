@@ -2,13 +2,14 @@
 //! metadata group changes.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::net::SocketAddr;
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use crate::id::{
-    CertificateIssue, ChainId, ChainTableId, Epoch, Incarnation, MetaId, NodeName, RoutingVersion, StorageId, StoreId,
+    CertificateIssue, ChainId, ChainTableId, Epoch, Incarnation, MetaId, NodeName, Role, RoutingVersion, StorageId,
+    StoreId,
 };
 use crate::level::{Level, QUORUM, REPLICATION_TARGET};
 use crate::location::Location;
@@ -16,8 +17,9 @@ use crate::planted::{self, Bug};
 use crate::timing::Timing;
 
 /// State of one member in its chain. `next_chain` in `core/chain` defines the transitions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display)]
 #[serde(rename_all = "kebab-case")]
+#[display(rename_all = "kebab-case")]
 pub enum MemberState {
     /// In sync: it has every acknowledged write, serves reads, and counts towards levels.
     Serving,
@@ -31,18 +33,6 @@ pub enum MemberState {
     LastServer,
     /// Away. The chain went on without it, so its copy is stale.
     Offline,
-}
-
-impl fmt::Display for MemberState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Serving => "serving",
-            Self::Syncing => "syncing",
-            Self::Waiting => "waiting",
-            Self::LastServer => "last-server",
-            Self::Offline => "offline",
-        })
-    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -126,10 +116,13 @@ pub const COMPLETE_MEMBERS: usize = QUORUM;
 impl ChainInfo {
     /// Members in sync, head first.
     pub fn serving(&self) -> impl DoubleEndedIterator<Item = StorageId> + '_ {
-        self.members
-            .iter()
-            .filter(|member| member.state == MemberState::Serving)
-            .map(|member| member.node)
+        self.in_state(MemberState::Serving)
+    }
+
+    /// The members that are in `state`, in the order of the chain.
+    pub fn in_state(&self, state: MemberState) -> impl DoubleEndedIterator<Item = StorageId> + '_ {
+        let members = self.members.iter().filter(move |member| member.state == state);
+        members.map(|member| member.node)
     }
 
     #[must_use]
@@ -146,12 +139,7 @@ impl ChainInfo {
 
     /// Members that take part in writes, in chain order: serving, then syncing.
     pub fn writers(&self) -> impl DoubleEndedIterator<Item = StorageId> + '_ {
-        self.serving().chain(
-            self.members
-                .iter()
-                .filter(|member| member.state == MemberState::Syncing)
-                .map(|member| member.node),
-        )
+        self.serving().chain(self.in_state(MemberState::Syncing))
     }
 
     /// Serving members that are known to have every write acknowledged at QUORUM or ALL, head
@@ -305,6 +293,17 @@ impl RoutingTable {
     #[must_use]
     pub fn address(&self, node: StorageId) -> Option<SocketAddr> {
         self.nodes.get(&node).map(|info| info.address)
+    }
+
+    /// For each metadata server that has moved, the certificate issue that it must have.
+    pub fn moved_issues(&self) -> impl Iterator<Item = (NodeName, CertificateIssue)> + '_ {
+        self.moved.iter().map(|(&id, place)| (NodeName::from(id), place.issue))
+    }
+
+    /// The host names that metadata and key servers have reported.
+    pub fn host_names(&self) -> impl Iterator<Item = (NodeName, String)> + '_ {
+        let servers = self.locations.iter().filter(|(name, _)| name.role != Role::Storage);
+        servers.filter_map(|(&name, location)| Some((name, location.host.clone()?)))
     }
 
     #[must_use]

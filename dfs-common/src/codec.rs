@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 /// For `#[serde(with)]` on a `Vec<u8>`: the same bytes, copied at once instead of one by one.
 pub(crate) use serde_bytes as in_bulk;
 
-use crate::error::{ErrorCode, Reason, Result};
+use crate::error::Result;
 use crate::units::MAX_HEADER_SIZE_BYTES;
 
 const CONFIG: Configuration<LittleEndian, Fixint> = bincode::config::standard()
@@ -47,11 +47,7 @@ enum BadMessage {
     BytesLeftOver(usize),
 }
 
-impl Reason for BadMessage {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::BadMessage
-    }
-}
+crate::error::error_code!(BadMessage => BadMessage);
 
 /// # Errors
 /// `BadMessage` when the encoded value exceeds [`MAX_HEADER_SIZE_BYTES`].

@@ -199,16 +199,18 @@ impl ClusterConfig {
     }
 
     fn add_server(&mut self, name: NodeName, HostPort { address, host }: HostPort) {
-        let group = if name.role == Role::Keys {
-            &mut self.keys
-        } else {
-            &mut self.meta
-        };
-        group.push(MetaServer {
+        self.group(name.role).push(MetaServer {
             id: name.number,
             address,
         });
         self.names.extend(host.map(|host| (name, host)));
+    }
+
+    fn group(&mut self, role: Role) -> &mut Vec<MetaServer> {
+        match role {
+            Role::Keys => &mut self.keys,
+            _ => &mut self.meta,
+        }
     }
 
     /// The metadata servers, then the key servers.
@@ -223,12 +225,7 @@ impl ClusterConfig {
 
     /// Gives a server that is in the configuration another address.
     pub fn set_address(&mut self, name: NodeName, HostPort { address, host }: HostPort) {
-        let group = if name.role == Role::Keys {
-            &mut self.keys
-        } else {
-            &mut self.meta
-        };
-        if let Some(server) = group.iter_mut().find(|server| server.id == name.number) {
+        if let Some(server) = self.group(name.role).iter_mut().find(|server| server.id == name.number) {
             server.address = address;
             self.names.remove(&name);
             self.names.extend(host.map(|host| (name, host)));

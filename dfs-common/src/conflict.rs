@@ -8,6 +8,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, ErrorCode};
@@ -106,32 +107,25 @@ impl ConflictState {
 }
 
 /// How a conflict was resolved.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Display)]
 #[serde(rename_all = "kebab-case")]
 pub enum Resolution {
     /// The file stays as it is.
+    #[display("current version kept")]
     Current,
     /// The other version replaced the file's.
+    #[display("other version put in its place")]
     Other,
     /// The other version became a separate file.
+    #[display("both kept")]
     Both,
     /// A program merged the two.
+    #[display("merged by a program")]
     Application,
 }
 
 /// The name that programs for release af4d57e use.
 pub use Resolution as Settlement;
-
-impl fmt::Display for Resolution {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Current => "current version kept",
-            Self::Other => "other version put in its place",
-            Self::Both => "both kept",
-            Self::Application => "merged by a program",
-        })
-    }
-}
 
 /// What to do about a divergence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

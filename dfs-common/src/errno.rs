@@ -8,8 +8,7 @@
 
 #![deny(clippy::disallowed_types)]
 
-use std::fmt;
-
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 /// Kinds of calls on a disk.
@@ -32,28 +31,21 @@ impl DiskCall {
 }
 
 /// What has run out, or prevents the call.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Display)]
 #[serde(rename_all = "kebab-case")]
 pub enum Scarce {
+    #[display("space on its disk: free some")]
     Space,
+    #[display("file descriptors: raise the limit (ulimit -n, LimitNOFILE=)")]
     Descriptors,
+    #[display("memory")]
     Memory,
     /// The call was interrupted, or the resource was busy.
+    #[display("a free resource of the system")]
     Turn,
     /// Someone has changed owners or modes.
+    #[display("permission for its data directory: check its owner and mode")]
     Permission,
-}
-
-impl fmt::Display for Scarce {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Space => "space on its disk: free some",
-            Self::Descriptors => "file descriptors: raise the limit (ulimit -n, LimitNOFILE=)",
-            Self::Memory => "memory",
-            Self::Turn => "a free resource of the system",
-            Self::Permission => "permission for its data directory: check its owner and mode",
-        })
-    }
 }
 
 /// Meaning of an error.

@@ -193,6 +193,29 @@ pub trait Reason: fmt::Display {
     fn code(&self) -> ErrorCode;
 }
 
+/// Implements [`Reason`], with one code for a whole type, or with a table of an enum's variants.
+#[macro_export]
+macro_rules! error_code {
+    ($reason:ty => $code:ident) => {
+        impl $crate::error::Reason for $reason {
+            fn code(&self) -> $crate::error::ErrorCode {
+                $crate::error::ErrorCode::$code
+            }
+        }
+    };
+    ($reason:ty { $($($variant:ident)|+ => $code:ident,)+ }) => {
+        impl $crate::error::Reason for $reason {
+            fn code(&self) -> $crate::error::ErrorCode {
+                match self {
+                    $($(Self::$variant { .. })|+ => $crate::error::ErrorCode::$code,)+
+                }
+            }
+        }
+    };
+}
+
+pub(crate) use error_code;
+
 impl<R: Reason> From<R> for Error {
     fn from(reason: R) -> Self {
         Self {

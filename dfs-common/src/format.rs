@@ -17,19 +17,14 @@ pub type UpgradeStep<'a> = &'a dyn Fn(&Path) -> io::Result<()>;
 
 /// The format that a program writes, and the way to it from every earlier one. The version is the
 /// length of that way, so there is no format without an upgrade.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, derive_more::Debug)]
+#[debug("Format({})", self.version())]
 pub struct Format<'a> {
     /// The first format that is opened in place. It never rises.
     pub oldest: u32,
     /// For each later format, the steps that lead to it from the one before. A released list never
     /// changes, because a directory may have recorded how many of its steps are done.
     pub upgrades: &'a [&'a [UpgradeStep<'a>]],
-}
-
-impl std::fmt::Debug for Format<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Format({})", self.version())
-    }
 }
 
 /// What a directory records about its format.

@@ -3,9 +3,10 @@
 use std::fmt;
 use std::str::FromStr;
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
-use crate::error::{Error, ErrorCode, Reason};
+use crate::error::Error;
 
 macro_rules! id {
     ($(#[$doc:meta])* $name:ident($inner:ty)) => {
@@ -149,7 +150,10 @@ impl SessionId {
 ///
 /// A file's key is bound to it, so whoever creates a file must know the id beforehand. Each session
 /// therefore has numbers of its own (docs/internals/chains.md).
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(
+    Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize, schemars::JsonSchema, Display,
+)]
+#[display("{origin}.{number}")]
 pub struct DataId {
     /// The session that chose the number. [`SessionId::SYSTEM`]: the metadata group did.
     pub origin: SessionId,
@@ -180,12 +184,6 @@ impl DataId {
     }
 }
 
-impl fmt::Display for DataId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}", self.origin, self.number)
-    }
-}
-
 impl fmt::Debug for DataId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "DataId({self})")
@@ -193,7 +191,11 @@ impl fmt::Debug for DataId {
 }
 
 /// One chunk of a file's data.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize, Display, derive_more::Debug,
+)]
+#[display("{data}:{index}")]
+#[debug("ChunkId({self})")]
 pub struct ChunkId {
     pub data: DataId,
     pub index: ChunkIndex,
@@ -203,18 +205,6 @@ impl ChunkId {
     #[must_use]
     pub const fn new(data: DataId, index: ChunkIndex) -> Self {
         Self { data, index }
-    }
-}
-
-impl fmt::Display for ChunkId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.data, self.index)
-    }
-}
-
-impl fmt::Debug for ChunkId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "ChunkId({self})")
     }
 }
 
@@ -244,7 +234,9 @@ impl RequestId {
 }
 
 /// A cluster. `dfs init` draws the id at random; it is written as 32 hex digits.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display, derive_more::Debug)]
+#[display("{:032x}", u128::from_be_bytes(self.0))]
+#[debug("ClusterId({self})")]
 pub struct ClusterId(pub [u8; 16]);
 
 impl ClusterId {
@@ -272,18 +264,6 @@ impl ClusterId {
     }
 }
 
-impl fmt::Display for ClusterId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
-    }
-}
-
-impl fmt::Debug for ClusterId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "ClusterId({self})")
-    }
-}
-
 /// What a text should be, but is not.
 #[derive(Debug, thiserror::Error)]
 enum Unreadable<'a> {
@@ -295,11 +275,7 @@ enum Unreadable<'a> {
     NodeName(&'a str),
 }
 
-impl Reason for Unreadable<'_> {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::InvalidArgument
-    }
-}
+crate::error::error_code!(Unreadable<'_> => InvalidArgument);
 
 impl FromStr for ClusterId {
     type Err = Error;
@@ -320,20 +296,12 @@ impl FromStr for ClusterId {
 
 /// The data on one storage node's disk. The id is drawn at random when the store is created. A
 /// different id under the same node name means a different disk that has none of the node's data.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize, Display, derive_more::Debug,
+)]
+#[display("{:032x}", u128::from_be_bytes(self.0))]
+#[debug("StoreId({self})")]
 pub struct StoreId(pub [u8; 16]);
-
-impl fmt::Display for StoreId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
-    }
-}
-
-impl fmt::Debug for StoreId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "StoreId({self})")
-    }
-}
 
 /// The role that a certificate grants to its holder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, schemars::JsonSchema)]
@@ -378,7 +346,9 @@ impl FromStr for Role {
 
 /// A member of the cluster by role and number: `meta-1`, `storage-3`, `client-7`. Its certificate
 /// contains this name.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display, derive_more::Debug)]
+#[display("{role}-{number}")]
+#[debug("{role}-{number}")]
 pub struct NodeName {
     pub role: Role,
     pub number: u64,
@@ -400,18 +370,6 @@ impl From<StorageId> for NodeName {
 impl From<MetaId> for NodeName {
     fn from(id: MetaId) -> Self {
         Self::new(Role::Meta, id.0)
-    }
-}
-
-impl fmt::Display for NodeName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{}", self.role, self.number)
-    }
-}
-
-impl fmt::Debug for NodeName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{self}")
     }
 }
 

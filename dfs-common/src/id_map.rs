@@ -7,7 +7,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::error::{Error, ErrorCode, Reason};
+use crate::error::Error;
 
 /// Ranges in one map. Every check of a permission goes through them.
 pub const ID_RANGES_MAX: usize = 64;
@@ -164,11 +164,7 @@ enum Invalid<'a> {
     Overlap(IdRange, IdRange),
 }
 
-impl Reason for Invalid<'_> {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::InvalidArgument
-    }
-}
+crate::error::error_code!(Invalid<'_> => InvalidArgument);
 
 #[cfg(test)]
 mod tests {

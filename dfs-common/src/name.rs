@@ -1,16 +1,15 @@
 //! Name of a directory entry, validated once where it enters the system.
 
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 
-use crate::error::{Error, ErrorCode, Reason};
+use crate::error::Error;
 use crate::id::InodeId;
 use crate::units::NAME_MAX_BYTES;
 
 /// 1 to 255 bytes without `/` and NUL, and neither `.` nor `..`. Not necessarily UTF-8.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, derive_more::Debug)]
 #[serde(try_from = "Vec<u8>", into = "Vec<u8>")]
+#[debug("\"{}\"", self.0.escape_ascii())]
 pub struct ValidName(Vec<u8>);
 
 #[derive(Debug, thiserror::Error)]
@@ -21,14 +20,10 @@ enum NotAName {
     Invalid,
 }
 
-impl Reason for NotAName {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::TooLong(_) => ErrorCode::NameTooLong,
-            Self::Invalid => ErrorCode::InvalidArgument,
-        }
-    }
-}
+crate::error::error_code!(NotAName {
+    TooLong => NameTooLong,
+    Invalid => InvalidArgument,
+});
 
 impl ValidName {
     /// # Errors
@@ -65,17 +60,13 @@ impl From<ValidName> for Vec<u8> {
     }
 }
 
-impl fmt::Debug for ValidName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "\"{}\"", self.0.escape_ascii())
-    }
-}
-
 /// A name in a directory.
 pub type Place<'a> = (InodeId, &'a ValidName);
 
 #[cfg(test)]
 mod tests {
+    use crate::ErrorCode;
+
     use super::*;
 
     #[test]

@@ -4,9 +4,9 @@
 //! with `dfs policy`, or for a whole mount. This module parses all three.
 
 use std::borrow::Cow;
-use std::fmt;
 use std::str::FromStr;
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, ErrorCode, Reason};
@@ -26,23 +26,16 @@ pub const SYNC_ATTRIBUTE: &str = "user.dfs.sync";
 pub const MOUNT_ATTRIBUTE: &str = "system.dfs.mount";
 
 /// How to resolve a conflict between two concurrent versions of a block.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default, Serialize, Deserialize, Display)]
 #[serde(rename_all = "kebab-case")]
 pub enum ConflictPolicy {
     #[default]
+    #[display("lww")]
     LastWriteWins,
+    #[display("keep-both")]
     KeepBoth,
+    #[display("app")]
     Application,
-}
-
-impl fmt::Display for ConflictPolicy {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::LastWriteWins => "lww",
-            Self::KeepBoth => "keep-both",
-            Self::Application => "app",
-        })
-    }
 }
 
 impl FromStr for ConflictPolicy {
@@ -186,26 +179,15 @@ impl PolicyChange {
         let value = std::str::from_utf8(value)
             .map_err(|_| Refusal::NotText)?
             .trim_end_matches('\0');
-        let none = Self::default();
-        Ok(match attribute {
-            Attribute::Read => Self {
-                read: Some(value.parse()?),
-                ..none
-            },
-            Attribute::Write => Self {
-                write: Some(value.parse()?),
-                ..none
-            },
-            Attribute::Conflict => Self {
-                conflict: Some(value.parse()?),
-                ..none
-            },
-            Attribute::Trash => Self {
-                trash: Some(value.parse()?),
-                ..none
-            },
-            Attribute::Profile => value.parse::<Profile>()?.into(),
-        })
+        let mut change = Self::default();
+        match attribute {
+            Attribute::Read => change.read = Some(value.parse()?),
+            Attribute::Write => change.write = Some(value.parse()?),
+            Attribute::Conflict => change.conflict = Some(value.parse()?),
+            Attribute::Trash => change.trash = Some(value.parse()?),
+            Attribute::Profile => change = value.parse::<Profile>()?.into(),
+        }
+        Ok(change)
     }
 
     /// The policy change that removing an extended attribute requests: back to the default.
@@ -214,31 +196,16 @@ impl PolicyChange {
     /// `NoAttribute`: there is no such attribute.
     pub fn of_removal(name: &[u8]) -> Result<Self, Error> {
         let default = Policy::default();
-        let none = Self::default();
+        let mut change = Self::default();
         let attribute = Attribute::parse(name).ok_or_else(|| Refusal::absent(name))?;
-        Ok(match attribute {
-            Attribute::Read => Self {
-                read: Some(default.read),
-                ..none
-            },
-            Attribute::Write => Self {
-                write: Some(default.write),
-                ..none
-            },
-            Attribute::Conflict => Self {
-                conflict: Some(default.conflict),
-                ..none
-            },
-            Attribute::Trash => Self {
-                trash: Some(default.trash),
-                ..none
-            },
-            Attribute::Profile => Self {
-                read: Some(default.read),
-                write: Some(default.write),
-                ..none
-            },
-        })
+        match attribute {
+            Attribute::Read => change.read = Some(default.read),
+            Attribute::Write => change.write = Some(default.write),
+            Attribute::Conflict => change.conflict = Some(default.conflict),
+            Attribute::Trash => change.trash = Some(default.trash),
+            Attribute::Profile => (change.read, change.write) = (Some(default.read), Some(default.write)),
+        }
+        Ok(change)
     }
 }
 

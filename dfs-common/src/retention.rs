@@ -8,7 +8,7 @@ use std::str::FromStr;
 use ::time::OffsetDateTime;
 use serde::{Deserialize, Serialize};
 
-use crate::error::{Error, ErrorCode, Reason};
+use crate::error::Error;
 use crate::time::Timestamp;
 
 /// Periods are those of UTC, and weeks begin on Monday.
@@ -93,11 +93,7 @@ impl Retention {
 )]
 struct Unreadable<'a>(&'a str);
 
-impl Reason for Unreadable<'_> {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::InvalidArgument
-    }
-}
+crate::error::error_code!(Unreadable<'_> => InvalidArgument);
 
 impl FromStr for Retention {
     type Err = Error;

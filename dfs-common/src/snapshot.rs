@@ -9,7 +9,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use crate::clone::BaseId;
-use crate::error::{Error, ErrorCode, Reason};
+use crate::error::Error;
 use crate::id::{DataId, InodeId, SnapshotId};
 use crate::name::ValidName;
 use crate::time::Timestamp;
@@ -98,11 +98,7 @@ pub struct SnapshotName(String);
 )]
 struct NotAName(String);
 
-impl Reason for NotAName {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::InvalidArgument
-    }
-}
+crate::error::error_code!(NotAName => InvalidArgument);
 
 impl SnapshotName {
     #[must_use]

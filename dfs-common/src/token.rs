@@ -3,9 +3,9 @@
 //! A token is a signed statement (a JWT; see `dfs_crypto::token`). Its holder can mount the
 //! directory with it, and acts there as the user who gave it, with no more than its permissions.
 
-use std::fmt;
 use std::str::FromStr;
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use crate::access::{Permissions, PrincipalName, UserId};
@@ -20,21 +20,11 @@ pub const TOKEN_MAX_BYTES: usize = 8 << 10;
 pub const TOKEN_MAX_SECONDS: u32 = 366 * 86_400;
 
 /// Identifies a token; random.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display, derive_more::Debug)]
 #[serde(transparent)]
+#[display("{:032x}", u128::from_be_bytes(self.0))]
+#[debug("TokenId({self})")]
 pub struct TokenId(pub [u8; 16]);
-
-impl fmt::Display for TokenId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
-    }
-}
-
-impl fmt::Debug for TokenId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "TokenId({self})")
-    }
-}
 
 impl FromStr for TokenId {
     type Err = Error;

@@ -1,26 +1,16 @@
 //! A trace id follows one request through every process that works on it.
 
-use std::fmt;
 use std::str::FromStr;
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 /// Identifies one request of one program in every process that works on it. It is the trace id of
 /// the W3C Trace Context.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display, derive_more::Debug)]
+#[display("{:032x}", u128::from_be_bytes(self.0))]
+#[debug("TraceId({self})")]
 pub struct TraceId(pub [u8; 16]);
-
-impl fmt::Display for TraceId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:032x}", u128::from_be_bytes(self.0))
-    }
-}
-
-impl fmt::Debug for TraceId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "TraceId({self})")
-    }
-}
 
 /// Text that is not what the W3C Trace Context specifies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -42,34 +32,24 @@ impl FromStr for TraceId {
 }
 
 /// Identifies one step of a trace.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display)]
+#[display("{_0:016x}")]
 pub struct SpanId(pub u64);
 
 impl SpanId {
     pub const NONE: Self = Self(0);
 }
 
-impl fmt::Display for SpanId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:016x}", self.0)
-    }
-}
-
 /// Trace context that a request passes on to every request made on its behalf. As text, it is a
 /// `traceparent` of the W3C Trace Context.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Display)]
+#[display("00-{id}-{span}-{:02x}", u8::from(self.sampled))]
 pub struct Trace {
     pub id: TraceId,
     /// The step in progress. [`SpanId::NONE`]: no program waits for this work, so it has no spans.
     pub span: SpanId,
     /// Its spans are kept even if it neither fails nor is slow.
     pub sampled: bool,
-}
-
-impl fmt::Display for Trace {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "00-{}-{}-{:02x}", self.id, self.span, u8::from(self.sampled))
-    }
 }
 
 impl FromStr for Trace {

@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::fmt;
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use crate::id::{ActorId, Epoch};
@@ -12,7 +13,11 @@ use crate::time::Timestamp;
 ///
 /// A chain has one head per epoch, so a version identifies the content of a chunk. That holds even
 /// if a head died after it had assigned the same counter to a write that no other member received.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize, Display, derive_more::Debug,
+)]
+#[display("{epoch}.{counter}")]
+#[debug("v{self}")]
 pub struct ChunkVersion {
     pub epoch: Epoch,
     pub counter: u64,
@@ -37,18 +42,6 @@ impl ChunkVersion {
     #[must_use]
     pub fn is_none(self) -> bool {
         self == Self::NONE
-    }
-}
-
-impl fmt::Display for ChunkVersion {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}", self.epoch, self.counter)
-    }
-}
-
-impl fmt::Debug for ChunkVersion {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "v{self}")
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use crate::id::InodeId;
@@ -71,19 +72,12 @@ impl Owner {
 }
 
 /// Who has a quota in a volume.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display)]
 pub enum Account {
+    #[display("uid {_0}")]
     User(u32),
+    #[display("gid {_0}")]
     Group(u32),
-}
-
-impl fmt::Display for Account {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::User(uid) => write!(f, "uid {uid}"),
-            Self::Group(gid) => write!(f, "gid {gid}"),
-        }
-    }
 }
 
 /// What an account may have in a volume, and what it has.

@@ -12,7 +12,6 @@ use openraft::{CommittedLeaderId, Membership};
 use crate::byzantine::position_of;
 use crate::error::ConsensusError;
 use crate::options::RaftOptions;
-use crate::snapshot::Snapshots;
 use crate::state_machine::{MachineError, RowSink, StateMachine};
 use crate::types::{LogId, Position, StoredMembership};
 
@@ -42,13 +41,13 @@ pub fn replay(
 }
 
 /// The state with one row replaced, at another position.
-struct Renumbered<'a> {
+struct RenumberedState<'a> {
     machine: &'a dyn StateMachine,
     row: (Vec<u8>, Vec<u8>),
     position: Vec<u8>,
 }
 
-impl crate::snapshot::Exported for Renumbered<'_> {
+impl crate::snapshot::Export for RenumberedState<'_> {
     fn export(&self, sink: &mut RowSink<'_>) -> Result<Vec<u8>, MachineError> {
         self.machine
             .export(&mut |key, value| sink(key, if key == self.row.0 { &self.row.1 } else { value }))?;
@@ -81,12 +80,7 @@ pub fn found_from_state(
         }
     };
     let position = codec::encode(&position).map_err(ConsensusError::StateUnreadable)?;
-    let snapshots = Snapshots::open(
-        options.directory.join("snapshots"),
-        options.cluster,
-        Arc::clone(&options.sealer),
-        Arc::clone(&options.room),
-    )?;
-    snapshots.build(&Renumbered { machine, row, position })?;
+    let snapshots = options.open_snapshots()?;
+    snapshots.build(&RenumberedState { machine, row, position })?;
     Ok(())
 }

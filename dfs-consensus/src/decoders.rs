@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::log::record::{
-    Found, RECORD_HEADER_BYTES, RecordHeader, RecordKind, SegmentHeader, decode_record, encode_record,
+    RECORD_HEADER_BYTES, ReadResult, RecordHeader, RecordKind, SegmentHeader, decode_record, encode_record,
 };
 use crate::snapshot::{MAX_FRAME_BYTES, Snapshots};
 use crate::types::{Entry, LogId, Position, SnapshotMeta, TypeConfig};
@@ -68,7 +68,7 @@ fn records() {
         mend(bytes, 4, 8..RECORD_HEADER_BYTES + length as usize);
     };
     decoder(&samples, HEADER_MEMORY_BYTES, mend, |bytes| {
-        matches!(decode_record(bytes), Found::Record(..))
+        matches!(decode_record(bytes), ReadResult::Record(..))
     });
 }
 

@@ -4,7 +4,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use dfs_common::{Cause, ErrorCode, MetaId, Reason};
+use dfs_common::{Cause, ClusterId, ErrorCode, MetaId};
+use tokio::sync::mpsc::error::TrySendError;
 
 use super::state_machine::MachineError;
 use super::types::MAX_COMMAND_SIZE_BYTES;
@@ -35,8 +36,8 @@ pub enum LogError {
     #[error("{} belongs to cluster {found}, not to {expected}: check the data directory", path.display())]
     ForeignCluster {
         path: PathBuf,
-        found: dfs_common::ClusterId,
-        expected: dfs_common::ClusterId,
+        found: ClusterId,
+        expected: ClusterId,
     },
     /// An earlier write or fsync failed. It is never retried, because the kernel may already have
     /// dropped the data that it could not write.
@@ -60,6 +61,32 @@ impl LogError {
             path,
             source: source.into(),
         }
+    }
+
+    pub(crate) fn rot(path: &Path, offset: u64, detail: impl Into<Cause>) -> Self {
+        let (path, detail) = (path.to_path_buf(), detail.into());
+        Self::Rot { path, offset, detail }
+    }
+
+    pub(crate) fn seal(path: &Path, offset: u64, source: MachineError) -> Self {
+        let (path, source) = (path.to_path_buf(), source.into());
+        Self::Seal { path, offset, source }
+    }
+
+    pub(crate) fn check_version(path: &Path, found: u32, known: u32) -> Result<(), Self> {
+        if found == known {
+            return Ok(());
+        }
+        let path = path.to_path_buf();
+        Err(Self::Version { path, found, known })
+    }
+
+    pub(crate) fn check_cluster(path: &Path, found: ClusterId, expected: ClusterId) -> Result<(), Self> {
+        if found == expected {
+            return Ok(());
+        }
+        let path = path.to_path_buf();
+        Err(Self::ForeignCluster { path, found, expected })
     }
 }
 
@@ -104,20 +131,14 @@ impl Refusal {
     }
 }
 
-impl Reason for Refusal {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::NoHistory(_) | Self::JustStarted(_) | Self::Leads(_) | Self::Resigned | Self::Diverged => {
-                ErrorCode::Unreachable
-            }
-            Self::Stalled(_) => ErrorCode::Overloaded,
-            Self::Banned(_) => ErrorCode::Unauthorized,
-            Self::NotDurable(_) => ErrorCode::Poisoned,
-            Self::NoRoom(_) => ErrorCode::NoSpace,
-            Self::UnknownKind { .. } => ErrorCode::BadMessage,
-        }
-    }
-}
+dfs_common::error_code!(Refusal {
+    NoHistory | JustStarted | Leads | Resigned | Diverged => Unreachable,
+    Stalled => Overloaded,
+    Banned => Unauthorized,
+    NotDurable => Poisoned,
+    NoRoom => NoSpace,
+    UnknownKind => BadMessage,
+});
 
 /// An error of consensus.
 #[derive(Debug, thiserror::Error)]
@@ -179,6 +200,19 @@ impl ConsensusError {
             Self::Stopped(_) => ErrorCode::Poisoned,
             Self::StateAhead { .. } | Self::StateUnreadable(_) | Self::Gap { .. } | Self::Log(_) => ErrorCode::Corrupt,
             Self::Machine(_) => ErrorCode::Internal,
+        }
+    }
+}
+
+pub(crate) fn stopped(cause: impl Into<Cause>) -> ConsensusError {
+    ConsensusError::Stopped(cause.into())
+}
+
+impl<T> From<TrySendError<T>> for ConsensusError {
+    fn from(error: TrySendError<T>) -> Self {
+        match error {
+            TrySendError::Full(_) => Self::Overloaded,
+            TrySendError::Closed(_) => stopped("it was shut down"),
         }
     }
 }

@@ -44,7 +44,7 @@ pub(super) enum News {
 }
 
 #[derive(Debug)]
-pub(super) struct Hearing {
+pub(super) struct QuorumWatch {
     others: BTreeSet<u64>,
     term: u64,
     /// Per server, when the newest question that it answered was sent; without an answer, when
@@ -61,7 +61,7 @@ pub(super) struct Hearing {
     round_trip: Duration,
 }
 
-impl Hearing {
+impl QuorumWatch {
     pub(super) fn new(me: u64, members: &BTreeSet<u64>, now: Instant) -> Self {
         Self {
             others: members.iter().copied().filter(|&member| member != me).collect(),
@@ -182,7 +182,7 @@ mod tests {
     use super::*;
 
     struct World {
-        hearing: Hearing,
+        hearing: QuorumWatch,
         now: Instant,
         start: Instant,
     }
@@ -191,7 +191,7 @@ mod tests {
         fn new(members: &[u64]) -> Self {
             let now = Instant::now();
             Self {
-                hearing: Hearing::new(1, &members.iter().copied().collect(), now),
+                hearing: QuorumWatch::new(1, &members.iter().copied().collect(), now),
                 now,
                 start: now,
             }

@@ -49,7 +49,7 @@ use super::types::{LogId, Vote};
 const CAUGHT_UP_FOR: Duration = Duration::from_millis(300);
 
 #[derive(Debug)]
-pub(super) struct Joining {
+pub(super) struct JoinState {
     mark: PathBuf,
     active: AtomicBool,
     committed: Arc<Mutex<LogMark>>,
@@ -89,7 +89,7 @@ async fn where_its_log_ends(transport: &dyn Transport, member: MetaId) -> Option
     codec::decode(&answer).ok()
 }
 
-impl Joining {
+impl JoinState {
     pub(super) fn open(directory: &Path, committed: Arc<Mutex<LogMark>>) -> Self {
         let mark = mark_path(directory);
         Self {

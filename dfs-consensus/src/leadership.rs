@@ -11,10 +11,10 @@ use tokio::sync::watch;
 
 use super::confirm::HEARTBEAT_EVERY_MS;
 use super::engine::Leadership;
-use super::joining::Joining;
+use super::joining::JoinState;
 use super::types::Raft;
 
-pub(super) async fn end_joining(joining: &Arc<Joining>) {
+pub(super) async fn end_joining(joining: &Arc<JoinState>) {
     let ending = joining.clone();
     let _ = dfs_tasks::spawn_blocking(move || ending.end()).await;
 }
@@ -38,7 +38,12 @@ fn leadership_of(metrics: &RaftMetrics<u64, EmptyNode>, me: MetaId) -> Leadershi
 }
 
 /// Keeps `leadership` up to date, and ends joining when this server is elected.
-pub(super) async fn watch_leadership(raft: Raft, me: MetaId, joining: Arc<Joining>, sender: watch::Sender<Leadership>) {
+pub(super) async fn watch_leadership(
+    raft: Raft,
+    me: MetaId,
+    joining: Arc<JoinState>,
+    sender: watch::Sender<Leadership>,
+) {
     let mut metrics = raft.metrics();
     let mut reported = false;
     loop {
@@ -56,11 +61,7 @@ pub(super) async fn watch_leadership(raft: Raft, me: MetaId, joining: Arc<Joinin
         if joining.is_active() && state == openraft::ServerState::Leader {
             end_joining(&joining).await;
         }
-        sender.send_if_modified(|old| {
-            let changed = *old != now;
-            *old = now;
-            changed
-        });
+        sender.send_if_modified(|old| std::mem::replace(old, now) != now);
         if metrics.changed().await.is_err() {
             sender.send_replace(Leadership::default());
             return;

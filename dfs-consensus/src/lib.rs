@@ -61,6 +61,6 @@ pub use options::RaftOptions;
 pub use peers::BetweenServers;
 pub use raft::RaftConsensus;
 pub use recovery::reset_for_rebuild;
-pub use replaced::Replaced;
+pub use replaced::RequiredIssues;
 pub use state_machine::{MachineError, RowSink, RowSource, Seal, StateMachine};
 pub use types::MAX_COMMAND_SIZE_BYTES;

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use super::clocks::Clocks;
 use super::elections::{Elections, Turn};
 use super::engine::{Leadership, SelfReport};
-use super::hearing::{ASK_EVERY_MS, DEAF_MS, Hearing, News};
+use super::hearing::{ASK_EVERY_MS, DEAF_MS, News, QuorumWatch};
 use super::links::Links;
 use super::network::{KIND_HELLO, KIND_RESIGN, Transport};
 use crate::room::{Room, RoomLeft};
@@ -28,11 +28,11 @@ const ROOM_HOLDS: Duration = Duration::from_secs(1);
 const REMOTE_HOLDS: Duration = Duration::from_mins(1);
 
 /// Polls the others at a steady pace while this server leads.
-pub(super) struct Listening {
+pub(super) struct Poller {
     pub(super) me: MetaId,
     pub(super) members: BTreeSet<MetaId>,
     pub(super) transport: Arc<dyn Transport>,
-    pub(super) hearing: Arc<Mutex<Hearing>>,
+    pub(super) hearing: Arc<Mutex<QuorumWatch>>,
     pub(super) clocks: Arc<Mutex<Clocks>>,
     pub(super) elections: Arc<Mutex<Elections>>,
     pub(super) links: Arc<Mutex<Links>>,
@@ -41,7 +41,7 @@ pub(super) struct Listening {
     pub(super) leadership: watch::Receiver<Leadership>,
 }
 
-impl Listening {
+impl Poller {
     pub(super) async fn run(self) {
         let mut ticks = tokio::time::interval(Duration::from_millis(ASK_EVERY_MS));
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);

@@ -100,7 +100,7 @@ impl MachineStore {
         let [first, end] = [self.position.applied, self.log.state().1].map(|id| id.map_or(0, |id| id.index + 1));
         for index in first..end {
             let entries = self.log.read(index, index + 1)?;
-            self.apply_entries(&entries).map_err(super::queues::stopped)?;
+            self.apply_entries(&entries).map_err(super::error::stopped)?;
         }
         Ok(())
     }

@@ -23,7 +23,7 @@ use serde::de::DeserializeOwned;
 
 use super::confirm::{Confirmations, HEARTBEAT_INTERVAL_MS, leader_id};
 use super::error::Refusal;
-use super::hearing::Hearing;
+use super::hearing::QuorumWatch;
 use super::log::Log;
 use super::types::{LogId, TypeConfig, Vote};
 
@@ -112,24 +112,24 @@ pub(super) struct LinkFactory {
     pub(super) transport: Arc<dyn Transport>,
     pub(super) confirmations: Arc<Mutex<Confirmations>>,
     pub(super) log: Log,
-    pub(super) hearing: Arc<Mutex<Hearing>>,
-    pub(super) canvassed: Canvassed,
+    pub(super) hearing: Arc<Mutex<QuorumWatch>>,
+    pub(super) canvassed: EarlyVotes,
 }
 
 /// For each server, a request for its vote that was sent ahead of the engine, and its answer that
 /// grants the vote. The engine waits for a vote only for a fixed time.
-pub(super) type Canvassed = Arc<Mutex<BTreeMap<u64, (Vec<u8>, Vec<u8>)>>>;
+pub(super) type EarlyVotes = Arc<Mutex<BTreeMap<u64, (Vec<u8>, Vec<u8>)>>>;
 
 pub(super) struct Link {
     to: u64,
     network: LinkFactory,
-    answered: Option<Answered>,
+    answered: Option<LastAnswer>,
     /// The last commit sent to the other server, and when.
     sent_commit: Option<(LogId, Instant)>,
 }
 
 /// The last request that the other server accepted on this link.
-struct Answered {
+struct LastAnswer {
     vote: Vote,
     sent: BootInstant,
     matched: Option<LogId>,
@@ -175,10 +175,10 @@ impl RaftNetworkFactory<TypeConfig> for LinkFactory {
     }
 }
 
-type Failed<E> = RPCError<u64, EmptyNode, E>;
+type CallError<E> = RPCError<u64, EmptyNode, E>;
 
 impl Link {
-    async fn ask<Q, R, E>(&self, kind: u8, request: &Q, option: &RPCOption) -> Result<R, Failed<E>>
+    async fn ask<Q, R, E>(&self, kind: u8, request: &Q, option: &RPCOption) -> Result<R, CallError<E>>
     where
         Q: Serialize,
         R: DeserializeOwned,
@@ -236,7 +236,7 @@ impl RaftNetwork<TypeConfig> for Link {
         &mut self,
         mut rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<u64>, Failed<RaftError<u64>>> {
+    ) -> Result<AppendEntriesResponse<u64>, CallError<RaftError<u64>>> {
         self.may_speak()?;
         // A leader whose own disk hangs cannot acknowledge anything. If it falls silent, the others
         // elect a new one.
@@ -264,7 +264,7 @@ impl RaftNetwork<TypeConfig> for Link {
                 .lock()
                 .answered(leader_id(&rpc.vote), self.to, sent);
         }
-        self.answered = matches!(answer, AppendEntriesResponse::Success).then(|| Answered {
+        self.answered = matches!(answer, AppendEntriesResponse::Success).then(|| LastAnswer {
             vote: rpc.vote,
             sent,
             matched: rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id),
@@ -276,7 +276,7 @@ impl RaftNetwork<TypeConfig> for Link {
         &mut self,
         rpc: InstallSnapshotRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<InstallSnapshotResponse<u64>, Failed<RaftError<u64, InstallSnapshotError>>> {
+    ) -> Result<InstallSnapshotResponse<u64>, CallError<RaftError<u64, InstallSnapshotError>>> {
         self.may_speak()?;
         let answer: InstallSnapshotResponse<u64> = self.ask(KIND_SNAPSHOT_PART, &rpc, &option).await?;
         let vote = disowned(answer.vote, rpc.vote);
@@ -287,7 +287,7 @@ impl RaftNetwork<TypeConfig> for Link {
         &mut self,
         rpc: VoteRequest<u64>,
         option: RPCOption,
-    ) -> Result<VoteResponse<u64>, Failed<RaftError<u64>>> {
+    ) -> Result<VoteResponse<u64>, CallError<RaftError<u64>>> {
         let mut answer: VoteResponse<u64> = self.ask(KIND_VOTE, &rpc, &option).await?;
         answer.vote = disowned(answer.vote, rpc.vote);
         Ok(answer)

@@ -12,9 +12,10 @@ use parking_lot::Mutex;
 use super::clocks::Clocks;
 use super::confirm::{ELECTION_TIMEOUT_MAX_MS, ELECTION_TIMEOUT_MIN_MS, HEARTBEAT_INTERVAL_MS};
 use super::engine::ServiceReport;
-use super::error::ConsensusError;
-use super::queues::stopped;
+use super::error::{ConsensusError, LogError, stopped};
+use super::log::{Log, LogOptions};
 use super::room::Room;
+use super::snapshot::Snapshots;
 use super::state_machine::Seal;
 
 /// Size of one part of a snapshot in transfer.
@@ -83,6 +84,21 @@ impl RaftOptions {
             snapshot_every: 1_000_000,
             keep_behind_snapshot: 10_000,
         }
+    }
+
+    pub(crate) fn open_snapshots(&self) -> Result<Snapshots, LogError> {
+        let (sealer, room) = (Arc::clone(&self.sealer), Arc::clone(&self.room));
+        Snapshots::open(self.directory.join("snapshots"), self.cluster, sealer, room)
+    }
+
+    pub(crate) fn open_log(&self) -> Result<Log, LogError> {
+        Log::open(&LogOptions {
+            directory: self.directory.join("log"),
+            cluster: self.cluster,
+            sealer: Arc::clone(&self.sealer),
+            segment_size_bytes: self.segment_size_bytes,
+            room: Arc::clone(&self.room),
+        })
     }
 }
 

@@ -9,7 +9,7 @@ use dfs_common::wire::Lane;
 use dfs_common::wire::keys::{KeyRequest, KeyResponse};
 use dfs_common::wire::members::Addresses;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
-use dfs_common::{ErrorCode, MetaId, NodeName, Reason, Result, Role, Whereabouts};
+use dfs_common::{ErrorCode, MetaId, NodeName, Result, Role, Whereabouts};
 use dfs_net::{Endpoint, NetError, Peer};
 use parking_lot::Mutex;
 use tracing::error;
@@ -24,29 +24,21 @@ enum Fault {
     OtherAnswer(MetaId),
 }
 
-impl Reason for Fault {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::NotConfigured(_) => ErrorCode::InvalidArgument,
-            Self::OtherAnswer(_) => ErrorCode::BadMessage,
-        }
-    }
-}
+dfs_common::error_code!(Fault {
+    NotConfigured => InvalidArgument,
+    OtherAnswer => BadMessage,
+});
 
 /// The transport of metadata servers and of key servers. The endpoint's role says which group it
 /// is.
+#[derive(derive_more::Debug)]
+#[debug("BetweenServers({})", endpoint.name())]
 pub struct BetweenServers {
     endpoint: Endpoint,
     /// Where an administrator has moved a server.
     moved: Box<dyn Fn(MetaId) -> Option<SocketAddr> + Send + Sync>,
     places: Mutex<BTreeMap<MetaId, Whereabouts>>,
     refused_by: Mutex<BTreeSet<MetaId>>,
-}
-
-impl std::fmt::Debug for BetweenServers {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "BetweenServers({})", self.endpoint.name())
-    }
 }
 
 impl BetweenServers {

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use dfs_common::{Cause, MetaId};
+use dfs_common::MetaId;
 use dfs_tasks::panic_if_requested;
 use openraft::error::{CheckIsLeaderError, ClientWriteError, RaftError};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
-use super::error::ConsensusError;
+use super::error::{ConsensusError, stopped};
 use super::types::{CommandBatch, MAX_COMMAND_SIZE_BYTES, Raft};
 
 /// Commands that may wait for a place in an entry. Beyond that, the caller gets an error and must
@@ -35,10 +35,6 @@ pub(super) struct Proposal {
 }
 
 pub(super) type BarrierReply = oneshot::Sender<Result<(), ConsensusError>>;
-
-pub(super) fn stopped(error: impl Into<Cause>) -> ConsensusError {
-    ConsensusError::Stopped(error.into())
-}
 
 pub(super) fn not_leader(leader: Option<u64>) -> ConsensusError {
     ConsensusError::NotLeader {

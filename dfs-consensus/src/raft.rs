@@ -27,24 +27,24 @@ use tokio_util::sync::CancellationToken;
 
 use super::confirm::{Confirmations, leader_id};
 use super::elections::Elections;
-use super::engine::{Consensus, ConsensusStatus, Leadership, SelfReport, ServiceReport};
-use super::error::{ConsensusError, Refusal};
-use super::hearing::Hearing;
-use super::joining::{Joining, mark_of};
+use super::engine::{Consensus, ConsensusStatus, Leadership, SelfReport};
+use super::error::{ConsensusError, Refusal, stopped};
+use super::hearing::QuorumWatch;
+use super::joining::{JoinState, mark_of};
 use super::leadership::{beat, end_joining, watch_leadership};
 use super::links::{self, Links};
-use super::listening::{Listening, SelfReports};
+use super::listening::{Poller, SelfReports};
 use super::log::{Log, LogStore};
 use super::machine::MachineStore;
-use super::network::{Canvassed, KIND_APPEND, KIND_HELLO, KIND_LOG_END, KIND_MAY_I_STAND, KIND_RESIGN};
+use super::network::{EarlyVotes, KIND_APPEND, KIND_HELLO, KIND_LOG_END, KIND_MAY_I_STAND, KIND_RESIGN};
 use super::network::{KIND_LINKS, KIND_SNAPSHOT_PART, KIND_VOTE, LinkFactory, Transport};
 use super::options::{RaftOptions, raft_config};
 use super::queues::{BarrierReply, MAX_WAITING_COMMANDS, MAX_WAITING_READERS, Proposal};
-use super::queues::{confirm_reads, propose_batches, stopped};
+use super::queues::{confirm_reads, propose_batches};
 use super::recovery::recover;
 use super::relief::relieve;
-use super::room::{Room, RoomLeft};
-use super::standing::Standing;
+use super::room::RoomLeft;
+use super::standing::Candidate;
 use super::state_machine::StateMachine;
 use super::types::{MAX_COMMAND_SIZE_BYTES, Raft, TypeConfig};
 
@@ -55,11 +55,10 @@ pub struct RaftConsensus {
     transport: Arc<dyn Transport>,
     raft: Raft,
     log: Log,
-    room: Arc<Room>,
-    service_report: Arc<Mutex<ServiceReport>>,
+    options: Arc<RaftOptions>,
     self_reports: SelfReports,
     links: Arc<Mutex<Links>>,
-    joining: Arc<Joining>,
+    joining: Arc<JoinState>,
     confirmations: Arc<Mutex<Confirmations>>,
     elections: Arc<Mutex<Elections>>,
     leadership: watch::Receiver<Leadership>,
@@ -101,7 +100,7 @@ impl RaftConsensus {
             let members: BTreeSet<u64> = options.members.iter().map(|id| id.0).collect();
             let confirmations = Arc::new(Mutex::new(Confirmations::new(me, members.clone())));
             let elections = Arc::new(Mutex::new(Elections::new(me, members.clone(), Instant::now())));
-            let hearing = Arc::new(Mutex::new(Hearing::new(me, &members, Instant::now())));
+            let hearing = Arc::new(Mutex::new(QuorumWatch::new(me, &members, Instant::now())));
             let network = LinkFactory {
                 transport: transport.clone(),
                 confirmations: confirmations.clone(),
@@ -124,8 +123,7 @@ impl RaftConsensus {
                 transport,
                 raft,
                 log,
-                room: Arc::clone(&options.room),
-                service_report: Arc::clone(&options.service_report),
+                options: Arc::clone(&options),
                 self_reports: SelfReports::default(),
                 links: Arc::default(),
                 joining: Arc::new(joining),
@@ -143,8 +141,8 @@ impl RaftConsensus {
                 this.joining.clone(),
                 leadership_sender,
             ));
-            this.spawn(this.listening(hearing, &options).run());
-            this.spawn(this.standing(&options, canvassed).run());
+            this.spawn(this.listening(hearing).run());
+            this.spawn(this.standing(canvassed).run());
             let (links, others) = (Arc::clone(&this.links), &this.members - &[this.me].into());
             this.spawn(links::survey(
                 links,
@@ -165,23 +163,23 @@ impl RaftConsensus {
         dfs_tasks::spawn(self.stop.clone().run_until_cancelled_owned(task));
     }
 
-    fn listening(&self, hearing: Arc<Mutex<Hearing>>, options: &RaftOptions) -> Listening {
-        Listening {
+    fn listening(&self, hearing: Arc<Mutex<QuorumWatch>>) -> Poller {
+        Poller {
             links: Arc::clone(&self.links),
             me: self.me,
             members: self.members.clone(),
             transport: self.transport.clone(),
             hearing,
-            clocks: Arc::clone(&options.clocks),
+            clocks: Arc::clone(&self.options.clocks),
             elections: Arc::clone(&self.elections),
-            room: Arc::clone(&self.room),
+            room: Arc::clone(&self.options.room),
             self_reports: Arc::clone(&self.self_reports),
             leadership: self.leadership.clone(),
         }
     }
 
-    fn standing(&self, options: &RaftOptions, canvassed: Canvassed) -> Standing {
-        Standing {
+    fn standing(&self, canvassed: EarlyVotes) -> Candidate {
+        Candidate {
             canvassed,
             raft: self.raft.clone(),
             me: self.me,
@@ -190,7 +188,7 @@ impl RaftConsensus {
             transport: self.transport.clone(),
             joining: self.joining.clone(),
             elections: self.elections.clone(),
-            clocks: Arc::clone(&options.clocks),
+            clocks: Arc::clone(&self.options.clocks),
             leadership: self.leadership.clone(),
         }
     }
@@ -201,8 +199,7 @@ impl RaftConsensus {
 
     /// Whether the lease allows this server to answer a read without asking the others.
     fn may_read_now(&self) -> bool {
-        let now = *self.leadership.borrow();
-        now.is_self && self.confirmed(now.term, Duration::from_millis(LEADER_CONFIRMED_MS))
+        self.confirmed_within(Duration::from_millis(LEADER_CONFIRMED_MS))
     }
 
     fn confirmed(&self, term: u64, within: Duration) -> bool {
@@ -218,10 +215,7 @@ impl RaftConsensus {
             command: command.into(),
             reply,
         };
-        self.proposals.try_send(proposal).map_err(|error| match error {
-            mpsc::error::TrySendError::Full(_) => ConsensusError::Overloaded,
-            mpsc::error::TrySendError::Closed(_) => stopped("it was shut down"),
-        })?;
+        self.proposals.try_send(proposal)?;
         match tokio::time::timeout(deadline, answer).await {
             Ok(Ok(result)) => result,
             Ok(Err(_)) => Err(stopped("it was shut down")),
@@ -232,21 +226,18 @@ impl RaftConsensus {
     /// Confirms with the others that this server leads.
     async fn confirm(&self) -> Result<(), ConsensusError> {
         let (reply, answer) = oneshot::channel();
-        self.barriers.try_send(reply).map_err(|error| match error {
-            mpsc::error::TrySendError::Full(_) => ConsensusError::Overloaded,
-            mpsc::error::TrySendError::Closed(_) => stopped("it was shut down"),
-        })?;
+        self.barriers.try_send(reply)?;
         answer.await.unwrap_or_else(|_| Err(stopped("it was shut down")))
     }
 
     fn report(&self) -> SelfReport {
         SelfReport {
-            room: self.room.report(),
+            room: self.options.room.report(),
             port_taken: self.transport.is_port_taken(),
             panics: dfs_tasks::recent(),
             farthest: self.transport.farthest(),
             joining: self.joining.is_active(),
-            service: self.service_report.lock().clone(),
+            service: self.options.service_report.lock().clone(),
         }
     }
 
@@ -409,10 +400,10 @@ impl Consensus for RaftConsensus {
             KIND_SNAPSHOT_PART => {
                 let request: InstallSnapshotRequest<TypeConfig> = dfs_common::codec::decode(body)?;
                 let bytes = request.data.len() as u64;
-                let room = self.room.check(bytes).or_else(|_| {
+                let room = self.options.room.check(bytes).or_else(|_| {
                     // This may free the room that is reserved for such cases.
-                    self.room.look();
-                    self.room.check(bytes)
+                    self.options.room.look();
+                    self.options.room.check(bytes)
                 });
                 room.map_err(Refusal::NoRoom)?;
                 let (term, leader) = leader_id(&request.vote);
@@ -457,7 +448,7 @@ impl Consensus for RaftConsensus {
     }
 
     fn lacks_room(&self) -> bool {
-        self.room.left() != RoomLeft::Ample
+        self.options.room.left() != RoomLeft::Ample
     }
 
     fn status(&self) -> ConsensusStatus {

@@ -6,13 +6,11 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use super::directory::sync_directory;
-use super::error::{ConsensusError, LogError};
-use super::joining::{self, Joining};
-use super::log::{Log, LogOptions, has_segments};
+use super::error::{ConsensusError, LogError, stopped};
+use super::joining::{self, JoinState};
+use super::log::{Log, has_segments};
 use super::machine::MachineStore;
 use super::options::RaftOptions;
-use super::queues::stopped;
-use super::snapshot::Snapshots;
 use super::state_machine::StateMachine;
 
 /// Damaged logs that are kept for inspection. A disk with more rebuilds than this needs a person,
@@ -20,48 +18,24 @@ use super::state_machine::StateMachine;
 const MAX_PUT_ASIDE: u32 = 16;
 
 /// The log, how far snapshots cover it, the state machine, and whether this server is joining.
-pub(super) type Recovered = (Log, watch::Receiver<u64>, MachineStore, Joining);
+pub(super) type DiskState = (Log, watch::Receiver<u64>, MachineStore, JoinState);
 
 /// Does everything that blocks on the disk before Raft can start.
-pub(super) fn recover(options: &RaftOptions, machine: Arc<dyn StateMachine>) -> Result<Recovered, ConsensusError> {
+pub(super) fn recover(options: &RaftOptions, machine: Arc<dyn StateMachine>) -> Result<DiskState, ConsensusError> {
     let log_directory = options.directory.join("log");
     if !log_directory.join("vote").exists() {
         // The mark must exist before any file that looks like history.
         joining::mark(&options.directory)?;
     } else if !has_segments(&log_directory)? && !joining::mark_path(&options.directory).exists() {
-        return Err(ConsensusError::Log(LogError::Rot {
-            path: log_directory,
-            offset: 0,
-            detail: "this server has voted, but its log is missing".into(),
-        }));
+        return Err(LogError::rot(&log_directory, 0, "this server has voted, but its log is missing").into());
     }
-    let snapshots = Arc::new(Snapshots::open(
-        options.directory.join("snapshots"),
-        options.cluster,
-        options.sealer.clone(),
-        Arc::clone(&options.room),
-    )?);
-    let log = Log::open(&LogOptions {
-        directory: log_directory,
-        cluster: options.cluster,
-        sealer: options.sealer.clone(),
-        segment_size_bytes: options.segment_size_bytes,
-        room: Arc::clone(&options.room),
-    })?;
+    let snapshots = Arc::new(options.open_snapshots()?);
+    let log = options.open_log()?;
     let covered = snapshots.covered();
     options.room.note_logged(log.bytes_since(*covered.borrow()));
-    match MachineStore::open(machine, snapshots, &log) {
-        Ok(machine) => Ok((
-            log,
-            covered,
-            machine,
-            Joining::open(&options.directory, Arc::clone(&options.committed)),
-        )),
-        Err(error) => {
-            log.close();
-            Err(error)
-        }
-    }
+    let machine = MachineStore::open(machine, snapshots, &log).inspect_err(|_| log.close())?;
+    let joining = JoinState::open(&options.directory, Arc::clone(&options.committed));
+    Ok((log, covered, machine, joining))
 }
 
 /// Sets a damaged log and its snapshots aside (renamed, for inspection) and marks this server as

@@ -20,7 +20,7 @@ use super::engine::ServiceReport;
 
 /// The certificate issues that this server requires of the others in its group.
 #[derive(Debug, Default)]
-pub struct Replaced {
+pub struct RequiredIssues {
     /// `None`: nothing is kept on disk.
     file: Option<PathBuf>,
     endpoint: Option<Endpoint>,
@@ -28,7 +28,7 @@ pub struct Replaced {
     report: Arc<Mutex<ServiceReport>>,
 }
 
-impl Replaced {
+impl RequiredIssues {
     /// Requires the issues in the file, if it exists. A damaged file is logged, and written again
     /// when the group's record arrives.
     pub fn open(file: PathBuf, endpoint: Endpoint, report: Arc<Mutex<ServiceReport>>) -> io::Result<Self> {
@@ -101,9 +101,9 @@ mod tests {
         let scratch = tempfile::tempdir().unwrap();
         // The directory does not exist yet, so nothing can be written.
         let file = scratch.path().join("data").join("replaced.json");
-        let replaced = Replaced {
+        let replaced = RequiredIssues {
             file: Some(file.clone()),
-            ..Replaced::default()
+            ..RequiredIssues::default()
         };
         let requires = || replaced.report.lock().requires.clone();
         let moved = [(MetaId(1), CertificateIssue(0)), (MetaId(2), CertificateIssue(1))];

@@ -75,8 +75,8 @@ enum Step {
 }
 
 /// One measurement of a disk.
-#[derive(Clone, Copy, Debug)]
-struct Look {
+#[derive(Clone, Copy, Debug, Default)]
+struct Measurement {
     total_bytes: u64,
     /// Excludes what only root may use.
     free_bytes: u64,
@@ -86,7 +86,7 @@ struct Look {
     unit_max_bytes: u64,
 }
 
-impl Look {
+impl Measurement {
     fn unit(self) -> u64 {
         (self.total_bytes / UNIT_FRACTION)
             .max(UNIT_MIN_BYTES)
@@ -135,10 +135,8 @@ pub struct Room {
     unit_max_bytes: u64,
     /// Locked while a caller measures the disk and creates or removes the ballast.
     ballast: Mutex<Ballast>,
-    total_bytes: AtomicU64,
-    free_bytes: AtomicU64,
-    kept_bytes: AtomicU64,
-    left: Mutex<RoomLeft>,
+    /// Refusals and health both follow from it, so they cannot disagree.
+    last: Mutex<Measurement>,
     snapshot_bytes: AtomicU64,
     /// Bytes logged since the last snapshot. The next one is larger by at most this.
     logged_bytes: AtomicU64,
@@ -174,10 +172,7 @@ impl Room {
             directory: directory.to_owned(),
             unit_max_bytes,
             ballast: Mutex::new(Ballast { path, is_there }),
-            total_bytes: AtomicU64::new(0),
-            free_bytes: AtomicU64::new(0),
-            kept_bytes: AtomicU64::new(0),
-            left: Mutex::new(RoomLeft::Ample),
+            last: Mutex::default(),
             snapshot_bytes: AtomicU64::new(0),
             logged_bytes: AtomicU64::new(0),
             closing: AtomicBool::new(false),
@@ -218,7 +213,7 @@ impl Room {
         }
     }
 
-    fn look_for(&self, wanted_bytes: u64) -> Look {
+    fn look_for(&self, wanted_bytes: u64) -> Measurement {
         let mut ballast = self.ballast.lock();
         let mut look = self.measure(&ballast);
         match look.step(wanted_bytes) {
@@ -242,10 +237,8 @@ impl Room {
             },
         }
         look = self.measure(&ballast);
+        let (before, left) = (std::mem::replace(&mut *self.last.lock(), look).left(), look.left());
         drop(ballast);
-        let left = look.left();
-        self.kept_bytes.store(look.kept(), Ordering::Relaxed);
-        let before = std::mem::replace(&mut *self.left.lock(), left);
         if before != left {
             let free_mib = look.free_bytes >> 20;
             match left {
@@ -261,16 +254,11 @@ impl Room {
         look
     }
 
-    fn measure(&self, ballast: &Ballast) -> Look {
-        if let Ok(found) = statvfs(&self.directory) {
-            self.total_bytes
-                .store(found.f_blocks * found.f_frsize, Ordering::Relaxed);
-            self.free_bytes
-                .store(found.f_bavail * found.f_frsize, Ordering::Relaxed);
-        }
-        Look {
-            total_bytes: self.total_bytes.load(Ordering::Relaxed),
-            free_bytes: self.free_bytes.load(Ordering::Relaxed),
+    fn measure(&self, ballast: &Ballast) -> Measurement {
+        let (found, last) = (statvfs(&self.directory).ok(), *self.last.lock());
+        Measurement {
+            total_bytes: found.as_ref().map_or(last.total_bytes, |it| it.f_blocks * it.f_frsize),
+            free_bytes: found.map_or(last.free_bytes, |it| it.f_bavail * it.f_frsize),
             has_ballast: ballast.is_there,
             unit_max_bytes: self.unit_max_bytes,
             snapshot_bytes: self.snapshot_bytes.load(Ordering::Relaxed) + self.logged_bytes.load(Ordering::Relaxed),
@@ -279,15 +267,16 @@ impl Room {
 
     /// The result of the last measurement.
     pub fn left(&self) -> RoomLeft {
-        *self.left.lock()
+        self.last.lock().left()
     }
 
     /// The last measurement, for people and for the other servers.
     pub fn report(&self) -> DiskRoom {
+        let last = *self.last.lock();
         DiskRoom {
-            total_bytes: self.total_bytes.load(Ordering::Relaxed),
-            free_bytes: self.free_bytes.load(Ordering::Relaxed),
-            kept_bytes: self.kept_bytes.load(Ordering::Relaxed),
+            total_bytes: last.total_bytes,
+            free_bytes: last.free_bytes,
+            kept_bytes: last.kept(),
         }
     }
 
@@ -357,8 +346,8 @@ mod tests {
 
     const MIB: u64 = 1 << 20;
 
-    fn disk(total_mib: u64, free_kib: u64, has_ballast: bool) -> Look {
-        Look {
+    fn disk(total_mib: u64, free_kib: u64, has_ballast: bool) -> Measurement {
+        Measurement {
             total_bytes: total_mib * MIB,
             free_bytes: free_kib << 10,
             has_ballast,
@@ -390,7 +379,7 @@ mod tests {
             for part in 0..=1_000 {
                 let look = disk(total_mib, total_mib * part * 1024 / 1_000, false);
                 if look.step(0) == Step::MakeBallast {
-                    let after = Look {
+                    let after = Measurement {
                         free_bytes: look.free_bytes - look.ballast(),
                         has_ballast: true,
                         ..look
@@ -401,12 +390,12 @@ mod tests {
                         "{look:?}"
                     );
                 }
-                let full = Look {
+                let full = Measurement {
                     has_ballast: true,
                     ..look
                 };
                 if full.step(0) == Step::RemoveBallast {
-                    let after = Look {
+                    let after = Measurement {
                         free_bytes: full.free_bytes + full.ballast(),
                         has_ballast: false,
                         ..full
@@ -432,7 +421,7 @@ mod tests {
     fn a_snapshot_must_fit() {
         let look = disk(10_000, 600 << 10, true);
         assert_eq!(look.left(), RoomLeft::Ample);
-        let large = Look {
+        let large = Measurement {
             snapshot_bytes: 500 * MIB,
             ..look
         };
@@ -460,5 +449,17 @@ mod tests {
         room.close();
         let full = || Err::<(), _>(io::Error::from_raw_os_error(errno::ENOSPC));
         assert!(room.patiently(DiskCall::Write, full).is_err());
+    }
+
+    /// Making the ballast can take long, and until then the server refuses new files.
+    #[test]
+    fn room_is_reported_only_once_it_is_used() {
+        let directory = tempfile::tempdir().unwrap();
+        let room = Room::open_small(directory.path());
+        room.last.lock().free_bytes = 1;
+        assert_eq!(room.measure(&room.ballast.lock()).left(), RoomLeft::Ample);
+        assert_eq!((room.left(), room.report().free_bytes), (RoomLeft::Short, 1));
+        room.look();
+        assert!(room.left() == RoomLeft::Ample && room.report().free_bytes > room.report().kept_bytes);
     }
 }

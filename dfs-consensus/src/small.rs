@@ -95,20 +95,11 @@ impl<T: Serialize + DeserializeOwned + Clone> SmallFile<T> {
             poisoned: false,
         };
         match sound {
-            Some((_, found, _)) if found != cluster => {
-                return Err(LogError::ForeignCluster {
-                    path: this.path,
-                    found,
-                    expected: cluster,
-                });
-            }
-            Some((counter, _, value)) => {
+            Some((counter, found, value)) => {
+                LogError::check_cluster(&this.path, found, cluster)?;
                 this.counter = counter;
-                this.value = Some(dfs_common::codec::decode(value).map_err(|error| LogError::Rot {
-                    path: this.path.clone(),
-                    offset: 0,
-                    detail: error.into(),
-                })?);
+                this.value =
+                    Some(dfs_common::codec::decode(value).map_err(|error| LogError::rot(&this.path, 0, error))?);
                 // One sector may be torn or rotten. Make both sound again before anybody relies on
                 // the value.
                 this.write_sectors()?;
@@ -124,13 +115,7 @@ impl<T: Serialize + DeserializeOwned + Clone> SmallFile<T> {
                     sync_directory(directory)?;
                 }
             }
-            None => {
-                return Err(LogError::Rot {
-                    path: this.path,
-                    offset: 0,
-                    detail: "neither copy of the value is sound".into(),
-                });
-            }
+            None => return Err(LogError::rot(&this.path, 0, "neither copy of the value is sound")),
         }
         Ok(this)
     }

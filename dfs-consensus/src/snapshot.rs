@@ -25,6 +25,7 @@ use tokio::sync::watch;
 
 use super::directory::sync_directory;
 use super::error::LogError;
+use super::log::record::u32_at;
 use super::patience::very_patiently;
 use super::state_machine::{MachineError, Seal, StateMachine};
 use super::types::{Position, SnapshotMeta};
@@ -79,11 +80,11 @@ impl From<SnapshotError> for crate::error::ConsensusError {
 }
 
 /// What a snapshot is made of. See [`StateMachine::export`].
-pub(super) trait Exported {
+pub(super) trait Export {
     fn export(&self, sink: &mut RowSink<'_>) -> Result<Vec<u8>, MachineError>;
 }
 
-impl<M: StateMachine + ?Sized> Exported for M {
+impl<M: StateMachine + ?Sized> Export for M {
     fn export(&self, sink: &mut RowSink<'_>) -> Result<Vec<u8>, MachineError> {
         StateMachine::export(self, sink)
     }
@@ -168,11 +169,7 @@ impl<'a> FrameWriter<'a> {
         let sealed = self
             .sealer
             .seal(&aad(&self.head, self.number, kind), plain)
-            .map_err(|source| LogError::Seal {
-                path: self.path.to_path_buf(),
-                offset: self.offset,
-                source: source.into(),
-            })?;
+            .map_err(|source| LogError::seal(self.path, self.offset, source))?;
         if sealed.len() > MAX_FRAME_BYTES {
             return Err(LogError::TooBig(sealed.len()));
         }
@@ -255,35 +252,14 @@ impl FrameReader {
         if header[..8] != MAGIC {
             return Err(this.rot("no snapshot magic"));
         }
-        let mut word = [0; 4];
-        word.copy_from_slice(&header[8..12]);
-        let found = u32::from_le_bytes(word);
-        if found != VERSION {
-            return Err(LogError::Version {
-                path: this.path,
-                found,
-                known: VERSION,
-            });
-        }
-        let mut id = [0; 16];
-        id.copy_from_slice(&header[16..32]);
-        if ClusterId(id) != cluster {
-            return Err(LogError::ForeignCluster {
-                path: this.path,
-                found: ClusterId(id),
-                expected: cluster,
-            });
-        }
+        LogError::check_version(path, u32_at(&header, 8), VERSION)?;
+        LogError::check_cluster(path, ClusterId(std::array::from_fn(|at| header[16 + at])), cluster)?;
         this.head.salt.copy_from_slice(&header[32..48]);
         Ok(this)
     }
 
     fn rot(&self, detail: impl Into<Cause>) -> LogError {
-        LogError::Rot {
-            path: self.path.clone(),
-            offset: self.offset,
-            detail: detail.into(),
-        }
+        LogError::rot(&self.path, self.offset, detail)
     }
 
     fn bytes(&mut self, count: usize) -> Result<Vec<u8>, LogError> {
@@ -299,10 +275,7 @@ impl FrameReader {
     }
 
     fn word(&mut self) -> Result<u32, LogError> {
-        let bytes = self.bytes(4)?;
-        let mut word = [0; 4];
-        word.copy_from_slice(&bytes);
-        Ok(u32::from_le_bytes(word))
+        Ok(u32_at(&self.bytes(4)?, 0))
     }
 
     /// Loads the next frame: rows, or the metadata, which is the last frame.
@@ -314,11 +287,10 @@ impl FrameReader {
         }
         let sealed = self.bytes(length)?;
         let aad = aad(&self.head, self.number, kind);
-        let plain = self.sealer.open(&aad, &sealed).map_err(|source| LogError::Seal {
-            path: self.path.clone(),
-            offset: self.offset,
-            source: source.into(),
-        })?;
+        let plain = self
+            .sealer
+            .open(&aad, &sealed)
+            .map_err(|source| LogError::seal(&self.path, self.offset, source))?;
         self.number += 1;
         if kind == ROWS {
             self.rows = plain;
@@ -483,11 +455,7 @@ impl Snapshots {
     pub(super) fn verify(&self, path: &Path) -> Result<SnapshotMeta, LogError> {
         let file = very_patiently(DiskCall::Name, || File::open(path)).map_err(LogError::io("opening", path))?;
         let length = file.metadata().map_err(LogError::io("examining", path))?.len();
-        let rot = |detail: &str| LogError::Rot {
-            path: path.to_path_buf(),
-            offset: length.saturating_sub(HASH_BYTES),
-            detail: detail.into(),
-        };
+        let rot = |detail: &str| LogError::rot(path, length.saturating_sub(HASH_BYTES), detail);
         let Some(hashed) = length
             .checked_sub(HASH_BYTES)
             .filter(|&hashed| hashed >= HEADER_BYTES as u64)
@@ -526,7 +494,7 @@ impl Snapshots {
     /// Exports the state into a new snapshot. Blocks until it is finished; the state machine
     /// decides how far commands are applied meanwhile. If the disk has no room, removes the
     /// incomplete file and starts again when there is some.
-    pub(super) fn build(&self, machine: &(impl Exported + ?Sized)) -> Result<(SnapshotMeta, PathBuf), SnapshotError> {
+    pub(super) fn build(&self, machine: &(impl Export + ?Sized)) -> Result<(SnapshotMeta, PathBuf), SnapshotError> {
         loop {
             let path = self.temporary_path("build");
             let built = self.build_in(&path, machine);
@@ -550,17 +518,14 @@ impl Snapshots {
     fn build_in(
         &self,
         path: &Path,
-        machine: &(impl Exported + ?Sized),
+        machine: &(impl Export + ?Sized),
     ) -> Result<(SnapshotMeta, PathBuf), SnapshotError> {
         let started = std::time::Instant::now();
         let head = Head {
             cluster: self.cluster,
             salt: salt(path),
         };
-        let id = head
-            .salt
-            .iter()
-            .fold(String::new(), |id, byte| id + &format!("{byte:02x}"));
+        let id = format!("{:032x}", u128::from_be_bytes(head.salt));
         let mut writer = FrameWriter::new(path, &self.room, head, &*self.sealer)?;
         let mut sink = |key: &[u8], value: &[u8]| writer.row(key, value).map_err(MachineError::from);
         let position = machine.export(&mut sink).map_err(SnapshotError::Machine)?;
@@ -582,11 +547,7 @@ impl Snapshots {
     pub(super) fn adopt(&self, temporary: &Path, meta: &SnapshotMeta) -> Result<PathBuf, LogError> {
         let found = self.verify(temporary)?;
         if found != *meta {
-            return Err(LogError::Rot {
-                path: temporary.to_path_buf(),
-                offset: 0,
-                detail: format!("it holds {found}, not {meta}").into(),
-            });
+            return Err(LogError::rot(temporary, 0, format!("it holds {found}, not {meta}")));
         }
         let (index, term) = meta.last_log_id.map_or((0, 0), |id| (id.index, id.leader_id.term));
         let path = self.directory.join(format!("snapshot-{index:016x}-{term:016x}.snap"));

@@ -15,9 +15,9 @@ use tokio::task::JoinSet;
 use super::clocks::Clocks;
 use super::elections::{Elections, SAVING_MAX};
 use super::engine::Leadership;
-use super::joining::Joining;
+use super::joining::JoinState;
 use super::log::Log;
-use super::network::{ASK_DEADLINE, Canvassed, KIND_MAY_I_STAND, KIND_VOTE, Transport};
+use super::network::{ASK_DEADLINE, EarlyVotes, KIND_MAY_I_STAND, KIND_VOTE, Transport};
 use super::types::{Raft, Vote};
 
 /// Interval between checks whether it is time to stand.
@@ -29,20 +29,20 @@ const LEADER_TICK: Duration = Duration::from_millis(200);
 /// Longest pause that the others may ask for; their leases are shorter.
 const PAUSE_MAX_MS: u32 = 1_000;
 
-pub(super) struct Standing {
+pub(super) struct Candidate {
     pub(super) raft: Raft,
     pub(super) me: MetaId,
     pub(super) members: BTreeSet<MetaId>,
     pub(super) log: Log,
     pub(super) transport: Arc<dyn Transport>,
-    pub(super) joining: Arc<Joining>,
+    pub(super) joining: Arc<JoinState>,
     pub(super) elections: Arc<Mutex<Elections>>,
     pub(super) clocks: Arc<Mutex<Clocks>>,
-    pub(super) canvassed: Canvassed,
+    pub(super) canvassed: EarlyVotes,
     pub(super) leadership: watch::Receiver<Leadership>,
 }
 
-impl Standing {
+impl Candidate {
     pub(super) async fn run(self) {
         tokio::join!(self.watch_leader(), self.stand());
     }
@@ -222,9 +222,7 @@ impl Standing {
 
     /// A random number, different on each server and each time. Its quality does not matter.
     fn chance(&self) -> u64 {
-        use std::hash::{BuildHasher, Hasher};
-        let mut hasher = std::hash::RandomState::new().build_hasher();
-        hasher.write_u64(self.me.0);
-        hasher.finish()
+        use std::hash::BuildHasher;
+        std::hash::RandomState::new().hash_one(self.me.0)
     }
 }

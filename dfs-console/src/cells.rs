@@ -96,6 +96,15 @@ pub(crate) fn seconds(seconds: u64) -> String {
     }
 }
 
+fn share(part: u64, whole: &Value, show: fn(u64) -> String, bar: fn(u64, u64) -> Bar) -> Cell {
+    let whole = whole.as_u64().filter(|&whole| whole > 0 || part > 0);
+    Cell {
+        text: show(part) + &whole.map(|whole| format!(" of {}", show(whole))).unwrap_or_default(),
+        bar: whole.map(|whole| bar(part, whole)),
+        ..Cell::default()
+    }
+}
+
 pub(crate) fn cell(row: &Value, &(_, key, form): &Column) -> Cell {
     let value = row.pointer(&format!("/{key}")).unwrap_or(&Value::Null);
     let mut cell = Cell {
@@ -108,21 +117,9 @@ pub(crate) fn cell(row: &Value, &(_, key, form): &Column) -> Cell {
         (Form::Nanoseconds, Some(ns)) => cell.text = microseconds(ns as f64 / 1e3),
         (Form::Microseconds, Some(us)) => cell.text = microseconds(us as f64),
         (Form::Seconds, Some(number)) => cell.text = seconds(number),
-        (Form::ShareOf(whole) | Form::CountOf(whole) | Form::ProgressTo(whole), Some(part)) => {
-            let show = if matches!(form, Form::CountOf(_)) {
-                count
-            } else {
-                readable_size
-            };
-            let bar = if matches!(form, Form::ProgressTo(_)) {
-                Bar::of_progress
-            } else {
-                Bar::of_limit
-            };
-            let whole = row[whole].as_u64().filter(|&whole| whole > 0 || part > 0);
-            cell.bar = whole.map(|whole| bar(part, whole));
-            cell.text = show(part) + &whole.map(|whole| format!(" of {}", show(whole))).unwrap_or_default();
-        }
+        (Form::ShareOf(whole), Some(part)) => cell = share(part, &row[whole], readable_size, Bar::of_limit),
+        (Form::CountOf(whole), Some(part)) => cell = share(part, &row[whole], count, Bar::of_limit),
+        (Form::ProgressTo(whole), Some(part)) => cell = share(part, &row[whole], readable_size, Bar::of_progress),
         (Form::State, _) => cell.mood = mood(&cell.text),
         (Form::Members, _) => {
             let member = |it: &Value| format!("{} {}", plain(&it["name"]), plain(&it["state"]));

@@ -48,13 +48,8 @@ fn parse(words: &[Word]) -> Result<(&'static Operation, clap::ArgMatches), Strin
 impl Commands {
     pub(crate) async fn json(&self, words: &[Word]) -> Result<Value, String> {
         if words == Word::of(JOBS) {
-            return Ok(self
-                .api
-                .jobs
-                .of(self.caller.identity.name)
-                .iter()
-                .map(|it| it.view())
-                .collect());
+            let jobs = self.api.jobs.of(self.caller.identity.name);
+            return Ok(jobs.iter().map(|it| it.view()).collect());
         }
         let (operation, values) = parse(words)?;
         let answer = self
@@ -86,17 +81,13 @@ impl Commands {
             (work(transcript.clone()).await, transcript.notes())
         };
         let answer = ending.map_err(|it| [&[it.message], &lines[..]].concat().join("\n"))?;
-        lines.extend(
-            answer
-                .as_object()
-                .into_iter()
-                .flatten()
-                .filter(|(_, it)| it.is_string() || it.is_number())
-                .map(|(name, it)| match name.as_str() {
-                    "message" => plain(it),
-                    _ => format!("{name}: {}", plain(it)),
-                }),
-        );
+        for (name, value) in answer.as_object().into_iter().flatten() {
+            match name.as_str() {
+                _ if !value.is_string() && !value.is_number() => {}
+                "message" => lines.push(plain(value)),
+                _ => lines.push(format!("{name}: {}", plain(value))),
+            }
+        }
         Ok(format!("Done: dfs {}\n{}", Word::line(words), lines.join("\n")))
     }
 }

@@ -16,5 +16,6 @@ mod screen;
 mod server;
 mod template;
 
-pub use screen::{Key, Screen, Sheet};
+pub use ratatui::crossterm::event::KeyCode;
+pub use screen::{QUIT, Screen, Sheet};
 pub use server::{Options, Tokens, serve};

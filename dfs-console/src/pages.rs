@@ -201,6 +201,9 @@ pub(crate) const PAGES: &[Page] = &[
             Action::new("Create a volume", "volume create {/path} --bytes={bytes} --inodes={inodes} --owner={owner}")
                 .with(&[("Path", "path", "/projects"), LIMITS[0], LIMITS[1], ("Owner", "owner", "a user, if any")]),
         ]),
+        Section::table("Removals", "removal list", "", &[
+            ("Path", "path", Text), ("State", "state", Text), ("Names removed", "removed_entries", Text), ("Error", "error", Text),
+        ]).each(&[Action::new("Cancel", "removal cancel {/path}").when(|it| it["state"] == "running")]),
     ]).live(),
     Page::new("Data", "quotas", "Quotas", &[
         Section::table("Users and groups", "quota list {/path}", "", &[

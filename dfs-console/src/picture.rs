@@ -113,7 +113,7 @@ pub(crate) fn picture(status: &Value) -> Picture {
 }
 
 fn disk(node: &Value, chains: &[Chain]) -> Part {
-    let (mut disk, bytes) = (Part::of(node), |key: &str| node[key].as_u64().unwrap_or(0));
+    let mut disk = Part::of(node);
     let places = chains
         .iter()
         .flat_map(|it| &it.members)
@@ -124,13 +124,10 @@ fn disk(node: &Value, chains: &[Chain]) -> Part {
     } else if disk.mood == "good" && node["duty"] != "active" {
         (disk.state, disk.mood) = (plain(&node["duty"]), "poor");
     }
-    if bytes("total_bytes") > 0 {
-        disk.bar = Some(Bar::of_limit(bytes("used_bytes"), bytes("total_bytes")));
-        disk.detail = format!(
-            "{} of {}",
-            readable_size(bytes("used_bytes")),
-            readable_size(bytes("total_bytes"))
-        );
+    let [used, total] = ["used_bytes", "total_bytes"].map(|key| node[key].as_u64().unwrap_or(0));
+    if total > 0 {
+        disk.bar = Some(Bar::of_limit(used, total));
+        disk.detail = format!("{} of {}", readable_size(used), readable_size(total));
     }
     disk
 }
@@ -139,12 +136,7 @@ fn chain(chain: &Value, status: &Value) -> Chain {
     let members: Vec<_> = list(&chain["members"]).iter().map(Part::of).collect();
     let serving = members.iter().filter(|it| it.mood == "good").count();
     let resync = list(&status["resyncs"]).iter().find(|it| it["chain"] == chain["id"]);
-    let progress = |it: &Value| {
-        Some(Bar::of_progress(
-            it["bytes_done"].as_u64()?,
-            it["bytes_total"].as_u64()?,
-        ))
-    };
+    let progress = resync.and_then(|it| it["bytes_done"].as_u64().zip(it["bytes_total"].as_u64()));
     Chain {
         id: plain(&chain["id"]),
         mood: match serving {
@@ -153,6 +145,6 @@ fn chain(chain: &Value, status: &Value) -> Chain {
             _ => "poor",
         },
         members,
-        bar: resync.and_then(progress),
+        bar: progress.map(|(done, total)| Bar::of_progress(done, total)),
     }
 }

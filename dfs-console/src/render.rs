@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use askama::Template;
 use dfs_api::callers::Standing;
 use futures_util::future::join_all;
+use itertools::Itertools;
 use serde_json::Value;
 
 use crate::cells::{Cell, cell, in_address, plain};
@@ -118,11 +119,8 @@ impl PageRequest {
 
     /// The page's address with what was typed. `end` follows its name.
     fn address(&self, end: &str) -> String {
-        let pairs = self
-            .query
-            .iter()
-            .map(|(key, value)| format!("{}={}", in_address(key), in_address(value)));
-        let query = pairs.collect::<Vec<_>>().join("&");
+        let pair = |(key, value): (&String, &String)| format!("{}={}", in_address(key), in_address(value));
+        let query = self.query.iter().map(pair).join("&");
         format!(
             "/{}{end}{}{query}",
             self.page.name,
@@ -220,11 +218,7 @@ impl PageRequest {
             Button {
                 action,
                 id: format!("ask-{id}-{number}"),
-                subject: values
-                    .iter()
-                    .map(|(_, value)| value.as_str())
-                    .collect::<Vec<_>>()
-                    .join(" "),
+                subject: values.iter().map(|(_, value)| value).join(" "),
                 values,
             }
         });

@@ -9,6 +9,8 @@ use ratatui::layout::{Constraint, Layout};
 use ratatui::style::Style;
 use ratatui::widgets::{Paragraph, Row, Table, TableState};
 
+/// The key that leaves a screen. Ctrl-C counts as this key.
+pub const QUIT: KeyCode = KeyCode::Char('q');
 const NUMBER_COLUMNS: u16 = 10;
 
 /// What a screen shows. The first column has names, and the others numbers.
@@ -19,19 +21,6 @@ pub struct Sheet {
     pub rows: Vec<Vec<String>>,
     pub selected: usize,
     pub footer: String,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Key {
-    Character(char),
-    Up,
-    Down,
-    Tab,
-    Enter,
-    /// Escape or backspace.
-    Back,
-    /// Ctrl-C.
-    Interrupt,
 }
 
 /// The terminal is restored when this is dropped.
@@ -59,22 +48,14 @@ impl Screen {
         drawn.map(drop)
     }
 
-    /// `None`: no key that means something was pressed in that time.
-    pub fn key(&self, within: Duration) -> io::Result<Option<Key>> {
+    /// `None`: no key was pressed in that time.
+    pub fn key(&self, within: Duration) -> io::Result<Option<KeyCode>> {
         let Some(Event::Key(KeyEvent { code, modifiers, .. })) = event::poll(within)?.then(event::read).transpose()?
         else {
             return Ok(None);
         };
-        Ok(match code {
-            KeyCode::Char('c') if modifiers.contains(KeyModifiers::CONTROL) => Some(Key::Interrupt),
-            KeyCode::Char(character) => Some(Key::Character(character)),
-            KeyCode::Up => Some(Key::Up),
-            KeyCode::Down => Some(Key::Down),
-            KeyCode::Tab => Some(Key::Tab),
-            KeyCode::Enter => Some(Key::Enter),
-            KeyCode::Esc | KeyCode::Backspace => Some(Key::Back),
-            _ => None,
-        })
+        let is_interrupt = code == KeyCode::Char('c') && modifiers.contains(KeyModifiers::CONTROL);
+        Ok(Some(if is_interrupt { QUIT } else { code }))
     }
 }
 

@@ -163,7 +163,7 @@ pub async fn serve(listener: TcpListener, options: Options, stop: impl Future<Ou
         live: Arc::new(Semaphore::new(LIVE_MAX)),
     });
     let file = |kind, text: &'static str| get(async move || ([(header::CONTENT_TYPE, kind)], text));
-    let router = Router::new()
+    let mut router = Router::new()
         .route("/", get(enter))
         .route("/console.css", file("text/css", include_str!("../static/console.css")))
         .route(
@@ -178,11 +178,9 @@ pub async fn serve(listener: TcpListener, options: Options, stop: impl Future<Ou
         .layer(axum::middleware::map_response(harden))
         .with_state(Arc::clone(&console));
     // Others on the network could read its tokens.
-    let router = if console.is_private {
-        router.merge(Arc::clone(&console.api).router())
-    } else {
-        router
-    };
+    if console.is_private {
+        router = router.merge(Arc::clone(&console.api).router());
+    }
     let served = dfs_api::tls::serve(
         listener,
         router,
@@ -284,11 +282,9 @@ async fn act(
     let mut actions = seen.flat_map(crate::layout::Page::actions);
     let found = actions.find_map(|it| Some((it.command, template::values_in(it.command, &line)?)));
     let (command, values) = found.ok_or_else(|| refusal(StatusCode::BAD_REQUEST, "No button does that."))?;
-    form.extend(
-        values
-            .into_iter()
-            .map(|(key, value)| (key.to_owned(), value.to_owned())),
-    );
+    for (key, value) in values {
+        form.insert(key.to_owned(), value.to_owned());
+    }
     let notice = match template::fill(command, |key| field(&form, key).to_owned()) {
         Err(unfit) => Err(format!("Failed: {unfit}")),
         Ok(words) => {

@@ -45,19 +45,12 @@ impl Word {
     }
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum FieldError {
+    #[error("the field \"{0}\" is empty")]
     Missing(&'static str),
+    #[error("the field \"{0}\" {1}")]
     Wrong(&'static str, &'static str),
-}
-
-impl std::fmt::Display for FieldError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Missing(key) => write!(f, "the field \"{key}\" is empty"),
-            Self::Wrong(key, why) => write!(f, "the field \"{key}\" {why}"),
-        }
-    }
 }
 
 /// What precedes the placeholder of a word, the placeholder, and its key.

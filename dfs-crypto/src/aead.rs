@@ -4,8 +4,9 @@ use aes_gcm::aead::AeadInOut;
 use aes_gcm::{Aes256Gcm, KeyInit};
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use dfs_common::config::CipherLibrary;
+use zeroize::Zeroizing;
 
-use crate::error::{CryptoError, Result};
+use crate::error::{CryptoError, Result, random};
 
 pub(crate) const KEY_SIZE_BYTES: usize = 32;
 pub(crate) const NONCE_SIZE_BYTES: usize = 12;
@@ -76,6 +77,29 @@ impl Aead {
                     .map_err(|_| DoesNotOpen)
             }
         }
+    }
+
+    /// Returns a random nonce, the encrypted key and the tag.
+    pub(crate) fn seal_key(&self, aad: &[u8], key: &[u8; KEY_SIZE_BYTES]) -> Result<Vec<u8>> {
+        let mut nonce = [0; NONCE_SIZE_BYTES];
+        random(&mut nonce)?;
+        let mut body = Zeroizing::new(*key);
+        let tag = self.seal(nonce, aad, &mut body[..])?;
+        Ok([&nonce[..], &body[..], &tag].concat())
+    }
+
+    pub(crate) fn open_key(
+        &self,
+        aad: &[u8],
+        sealed: &[u8],
+        key: &mut [u8; KEY_SIZE_BYTES],
+    ) -> Result<(), DoesNotOpen> {
+        if sealed.len() != NONCE_SIZE_BYTES + KEY_SIZE_BYTES + TAG_SIZE_BYTES {
+            return Err(DoesNotOpen);
+        }
+        let (nonce, rest) = sealed.split_at(NONCE_SIZE_BYTES);
+        let (body, tag) = rest.split_at(KEY_SIZE_BYTES);
+        self.open(nonce, aad, body, tag, key)
     }
 }
 

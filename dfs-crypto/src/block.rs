@@ -22,6 +22,8 @@ pub(crate) const KEY_EPOCH: u32 = 0;
 const AAD_SIZE_BYTES: usize = 44;
 
 /// Seals and opens the blocks of one file.
+#[derive(derive_more::Debug)]
+#[debug("BlockCipher(..)")]
 pub struct BlockCipher {
     aead: Aead,
     aad: [u8; AAD_SIZE_BYTES],
@@ -29,12 +31,6 @@ pub struct BlockCipher {
     key: FileKey,
     /// Without a volume, since a clone from the trash may come back in another.
     binding: KeyBinding,
-}
-
-impl std::fmt::Debug for BlockCipher {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("BlockCipher(..)")
-    }
 }
 
 impl BlockCipher {

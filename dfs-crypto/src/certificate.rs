@@ -28,31 +28,22 @@ use crate::term::{Renewal, Term};
 const LOGIN_URI: &str = "dfs:login";
 
 /// The CA of one cluster.
+#[derive(derive_more::Debug)]
+#[debug("CertificateAuthority({cluster})")]
 pub struct CertificateAuthority {
     cluster: ClusterId,
     certificate_pem: String,
     key: KeyPair,
 }
 
-impl std::fmt::Debug for CertificateAuthority {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "CertificateAuthority({})", self.cluster)
-    }
-}
-
 /// A member's certificate, its private key, and the CA that it trusts.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Credentials({} of {})", identity.name, identity.cluster)]
 pub struct Credentials {
     identity: PeerIdentity,
     ca_pem: String,
     certificate_pem: String,
     key_pem: Zeroizing<String>,
-}
-
-impl std::fmt::Debug for Credentials {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Credentials({} of {})", self.name(), self.cluster())
-    }
 }
 
 /// The identity in a verified certificate.
@@ -103,10 +94,7 @@ impl CertificateAuthority {
 
     /// Errors name the files in `directory`.
     pub fn parse(certificate_pem: &str, key_pem: &str, directory: &Path) -> Result<Self> {
-        let key = KeyPair::from_pem(key_pem).map_err(|error| CryptoError::BadFile {
-            path: directory.join("ca.key"),
-            reason: error.into(),
-        })?;
+        let key = KeyPair::from_pem(key_pem).map_err(|error| CryptoError::bad_file(directory.join("ca.key"), error))?;
         let certificate = first_certificate(certificate_pem, &directory.join("ca.pem"))?;
         let (cluster, _) = split_uri(&uri_of(&certificate)?)?;
         Ok(Self {
@@ -210,13 +198,9 @@ impl Fingerprint {
 }
 
 /// A private key that has no certificate yet.
+#[derive(derive_more::Debug)]
+#[debug("Applicant(..)")]
 pub struct Applicant(KeyPair);
-
-impl std::fmt::Debug for Applicant {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Applicant(..)")
-    }
-}
 
 impl Applicant {
     pub fn generate() -> Result<Self> {
@@ -232,10 +216,7 @@ impl Applicant {
         if !path.exists() {
             file::save_secret(path, Zeroizing::new(Self::generate()?.0.serialize_pem()).as_bytes())?;
         }
-        let key = KeyPair::from_pem(&file::read_secret(path)?).map_err(|error| CryptoError::BadFile {
-            path: path.to_owned(),
-            reason: error.into(),
-        })?;
+        let key = KeyPair::from_pem(&file::read_secret(path)?).map_err(|error| CryptoError::bad_file(path, error))?;
         Ok(Self(key))
     }
 
@@ -255,12 +236,8 @@ impl Credentials {
     pub fn load(directory: &Path) -> Result<Self> {
         let certificate_path = directory.join("cert.pem");
         let certificate_pem = file::read_secret(&certificate_path)?;
-        let identity = identity_of(&first_certificate(&certificate_pem, &certificate_path)?).map_err(|error| {
-            CryptoError::BadFile {
-                path: certificate_path,
-                reason: error.into(),
-            }
-        })?;
+        let identity = identity_of(&first_certificate(&certificate_pem, &certificate_path)?)
+            .map_err(|error| CryptoError::bad_file(certificate_path, error))?;
         Ok(Self {
             identity,
             ca_pem: file::read_secret(&directory.join("ca.pem"))?.to_string(),
@@ -327,10 +304,7 @@ impl Credentials {
 
     /// Writes the three files. Creates the directory if necessary.
     pub fn save(&self, directory: &Path) -> Result<()> {
-        fs::create_dir_all(directory).map_err(|source| CryptoError::File {
-            path: directory.to_path_buf(),
-            source,
-        })?;
+        fs::create_dir_all(directory).map_err(file::at(directory))?;
         let _lock = file::lock(directory)?;
         file::save_secret(&directory.join("ca.pem"), self.ca_pem.as_bytes())?;
         file::save_secret(&directory.join("cert.pem"), self.certificate_pem.as_bytes())?;
@@ -363,10 +337,7 @@ impl Credentials {
     }
 
     pub(crate) fn key(&self) -> Result<PrivateKeyDer<'static>> {
-        PrivateKeyDer::from_pem_slice(self.key_pem.as_bytes()).map_err(|error| CryptoError::BadFile {
-            path: "key.pem".into(),
-            reason: error.into(),
-        })
+        PrivateKeyDer::from_pem_slice(self.key_pem.as_bytes()).map_err(|error| CryptoError::bad_file("key.pem", error))
     }
 }
 
@@ -410,7 +381,7 @@ fn member_key(bytes: &[u8]) -> Result<MemberKey> {
     key.map_err(|_| CryptoError::BadCertificate("its key is not Ed25519".into()))
 }
 
-fn parse(certificate: &[u8]) -> Result<X509Certificate<'_>> {
+pub(crate) fn parse(certificate: &[u8]) -> Result<X509Certificate<'_>> {
     let parsed = X509Certificate::from_der(certificate);
     Ok(parsed.map_err(|error| CryptoError::BadCertificate(error.into()))?.1)
 }
@@ -456,10 +427,8 @@ fn validity(params: &mut CertificateParams, term: Term) {
 }
 
 fn first_certificate(pem: &str, path: &Path) -> Result<CertificateDer<'static>> {
-    CertificateDer::from_pem_slice(pem.as_bytes()).map_err(|error| CryptoError::BadFile {
-        path: path.to_path_buf(),
-        reason: Cause::context("no certificate in PEM", error),
-    })
+    CertificateDer::from_pem_slice(pem.as_bytes())
+        .map_err(|error| CryptoError::bad_file(path, Cause::context("no certificate in PEM", error)))
 }
 
 #[cfg(test)]

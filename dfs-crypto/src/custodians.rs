@@ -17,6 +17,8 @@ use crate::file;
 const MAGIC: &str = "dfs-custodian-share-1";
 
 /// One custodian's share.
+#[derive(derive_more::Debug)]
+#[debug("Share({number})")]
 pub struct Share {
     /// 1, 2 or 3.
     number: u8,
@@ -25,19 +27,10 @@ pub struct Share {
     value: Zeroizing<[u8; KEY_SIZE_BYTES]>,
 }
 
-impl std::fmt::Debug for Share {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Share({})", self.number)
-    }
-}
-
 impl Share {
     pub fn load(path: &Path) -> Result<Self> {
         let text = file::read_secret(path)?;
-        Self::parse(text.as_bytes()).ok_or_else(|| CryptoError::BadFile {
-            path: path.to_path_buf(),
-            reason: "not a custodian's share".into(),
-        })
+        Self::parse(text.as_bytes()).ok_or_else(|| CryptoError::bad_file(path, "not a custodian's share"))
     }
 
     fn parse(text: &[u8]) -> Option<Self> {

@@ -16,15 +16,11 @@ use crate::error::{CryptoError, Result, random};
 const INFO: &[u8] = b"dfs 2026-12 keys";
 
 /// Opens envelopes.
+#[derive(derive_more::Debug)]
+#[debug("Recipient(..)")]
 pub struct Recipient {
     secret: HpkePrivateKey,
     public: PublicKey,
-}
-
-impl std::fmt::Debug for Recipient {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Recipient(..)")
-    }
 }
 
 impl Recipient {

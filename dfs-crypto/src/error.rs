@@ -49,6 +49,13 @@ pub enum CryptoError {
     Seal,
 }
 
+impl CryptoError {
+    pub(crate) fn bad_file(path: impl Into<PathBuf>, reason: impl Into<Cause>) -> Self {
+        let (path, reason) = (path.into(), reason.into());
+        Self::BadFile { path, reason }
+    }
+}
+
 impl From<CryptoError> for Error {
     #[expect(clippy::disallowed_methods, reason = "the text is that of a typed error")]
     fn from(error: CryptoError) -> Self {

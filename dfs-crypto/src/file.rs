@@ -139,7 +139,7 @@ pub fn copy_access(from: &Path, to: &File) -> io::Result<()> {
     }
 }
 
-fn at(path: &Path) -> impl FnOnce(io::Error) -> CryptoError {
+pub(crate) fn at(path: &Path) -> impl FnOnce(io::Error) -> CryptoError {
     |source| CryptoError::File {
         path: path.to_path_buf(),
         source,

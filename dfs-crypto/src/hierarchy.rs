@@ -7,9 +7,9 @@ use dfs_common::wire::keys::{Envelope, MasterId, PublicKey};
 use dfs_common::{KekVersion, VolumeId};
 use zeroize::Zeroizing;
 
-use crate::aead::{Aead, KEY_SIZE_BYTES, NONCE_SIZE_BYTES, TAG_SIZE_BYTES};
+use crate::aead::{Aead, KEY_SIZE_BYTES};
 use crate::envelope::{self, Recipient};
-use crate::error::{CryptoError, Result, random};
+use crate::error::{CryptoError, Result};
 use crate::key::{Kek, MasterKey, RootKey, VolumeKey};
 
 const FINGERPRINT_CONTEXT: &str = "dfs 2026-12 master key fingerprint";
@@ -93,23 +93,13 @@ impl Kek {
     }
 }
 
-/// Nonce, encrypted key and tag.
 fn seal(under: &Secret, aad: &[u8], key: &Secret) -> Result<Vec<u8>> {
-    let mut nonce = [0; NONCE_SIZE_BYTES];
-    random(&mut nonce)?;
-    let mut body = Zeroizing::new(*key);
-    let tag = Aead::new(CipherLibrary::default(), under)?.seal(nonce, aad, &mut body[..])?;
-    Ok([&nonce[..], &body[..], &tag].concat())
+    Aead::new(CipherLibrary::default(), under)?.seal_key(aad, key)
 }
 
 fn open(under: &Secret, aad: &[u8], sealed: &[u8]) -> Result<Zeroizing<Secret>> {
-    if sealed.len() != NONCE_SIZE_BYTES + KEY_SIZE_BYTES + TAG_SIZE_BYTES {
-        return Err(CryptoError::RecordDoesNotOpen);
-    }
-    let (nonce, rest) = sealed.split_at(NONCE_SIZE_BYTES);
-    let (body, tag) = rest.split_at(KEY_SIZE_BYTES);
     let mut key = Zeroizing::new([0; KEY_SIZE_BYTES]);
-    let opened = Aead::new(CipherLibrary::default(), under)?.open(nonce, aad, body, tag, &mut key[..]);
+    let opened = Aead::new(CipherLibrary::default(), under)?.open_key(aad, sealed, &mut key);
     opened.map(|()| key).map_err(|_| CryptoError::RecordDoesNotOpen)
 }
 

@@ -13,12 +13,10 @@ use dfs_common::wire::namespace::WrappedKey;
 use dfs_common::{ClusterId, DataId, VolumeId};
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
-use crate::aead::{Aead, KEY_SIZE_BYTES, NONCE_SIZE_BYTES, TAG_SIZE_BYTES};
+use crate::aead::{Aead, KEY_SIZE_BYTES};
 use crate::error::{CryptoError, Result, random};
 use crate::file;
 use crate::record::{NameHasher, RecordSealer};
-
-const WRAPPED_SIZE_BYTES: usize = NONCE_SIZE_BYTES + KEY_SIZE_BYTES + TAG_SIZE_BYTES;
 
 const KEK_CONTEXT: &str = "dfs 2026-11 kek";
 const META_CONTEXT: &str = "dfs 2026-11 metadata servers";
@@ -50,9 +48,7 @@ macro_rules! secret {
 
             /// A new key, from the operating system's randomness.
             pub fn generate() -> Result<Self> {
-                let mut bytes = [0; KEY_SIZE_BYTES];
-                random(&mut bytes)?;
-                Ok(Self(bytes))
+                fresh_secret().map(Self)
             }
         }
     };
@@ -137,14 +133,7 @@ impl Kek {
         kek_version: u32,
         key: &FileKey,
     ) -> Result<WrappedKey> {
-        let mut nonce = [0; NONCE_SIZE_BYTES];
-        random(&mut nonce)?;
-        let mut bytes = Vec::with_capacity(WRAPPED_SIZE_BYTES);
-        bytes.extend_from_slice(&nonce);
-        bytes.extend_from_slice(&key.0);
-        let aad = wrap_aad(binding, kek_version);
-        let tag = Aead::new(library, &self.0)?.seal(nonce, &aad, &mut bytes[NONCE_SIZE_BYTES..])?;
-        bytes.extend_from_slice(&tag);
+        let bytes = Aead::new(library, &self.0)?.seal_key(&wrap_aad(binding, kek_version), &key.0)?;
         Ok(WrappedKey { kek_version, bytes })
     }
 
@@ -152,18 +141,10 @@ impl Kek {
     /// `KeyDoesNotOpen` when the key was wrapped with another root key, key version or binding, or
     /// was changed.
     pub(crate) fn unwrap(&self, library: CipherLibrary, binding: KeyBinding, wrapped: &WrappedKey) -> Result<FileKey> {
-        let broken = CryptoError::KeyDoesNotOpen {
-            kek_version: wrapped.kek_version,
-        };
-        if wrapped.bytes.len() != WRAPPED_SIZE_BYTES {
-            return Err(broken);
-        }
-        let (nonce, rest) = wrapped.bytes.split_at(NONCE_SIZE_BYTES);
-        let (sealed, tag) = rest.split_at(KEY_SIZE_BYTES);
-        let mut key = FileKey([0; KEY_SIZE_BYTES]);
-        let aad = wrap_aad(binding, wrapped.kek_version);
-        let opened = Aead::new(library, &self.0)?.open(nonce, &aad, sealed, tag, &mut key.0);
-        opened.map(|()| key).map_err(|_| broken)
+        let (kek_version, mut key) = (wrapped.kek_version, FileKey([0; KEY_SIZE_BYTES]));
+        let opened = Aead::new(library, &self.0)?.open_key(&wrap_aad(binding, kek_version), &wrapped.bytes, &mut key.0);
+        opened.map_err(|_| CryptoError::KeyDoesNotOpen { kek_version })?;
+        Ok(key)
     }
 }
 
@@ -214,10 +195,8 @@ impl MetaKey {
 fn load_hex(path: &Path) -> Result<[u8; KEY_SIZE_BYTES]> {
     let text = file::read_secret(path)?;
     let mut key = [0; KEY_SIZE_BYTES];
-    hex::decode_to_slice(text.trim_ascii(), &mut key).map_err(|_| CryptoError::BadFile {
-        path: path.to_path_buf(),
-        reason: "not a key of 64 hex digits".into(),
-    })?;
+    hex::decode_to_slice(text.trim_ascii(), &mut key)
+        .map_err(|_| CryptoError::bad_file(path, "not a key of 64 hex digits"))?;
     Ok(key)
 }
 

@@ -60,11 +60,7 @@ pub struct Keyring {
 
 impl From<&RootKey> for Keyring {
     fn from(root: &RootKey) -> Self {
-        Self {
-            files_key: Some(root.kek(KekVersion::FILES_KEY.0)),
-            volumes: BTreeMap::new(),
-            library: CipherLibrary::default(),
-        }
+        Self::new(Some(root.kek(KekVersion::FILES_KEY.0)), CipherLibrary::default())
     }
 }
 
@@ -75,6 +71,14 @@ impl From<RootKey> for Keyring {
 }
 
 impl Keyring {
+    const fn new(files_key: Option<Kek>, library: CipherLibrary) -> Self {
+        Self {
+            files_key,
+            volumes: BTreeMap::new(),
+            library,
+        }
+    }
+
     /// Reads `files.key`. Directories that were made before it existed have `root.key`.
     pub fn load(directory: &Path, library: CipherLibrary) -> Result<Self> {
         let (own, root) = (directory.join(FILES_KEY), directory.join("root.key"));
@@ -83,11 +87,7 @@ impl Keyring {
         } else {
             Kek::load(&own)?
         };
-        Ok(Self {
-            files_key: Some(kek),
-            volumes: BTreeMap::new(),
-            library,
-        })
+        Ok(Self::new(Some(kek), library))
     }
 
     /// The keys among a member's credentials. With a key service, it may have none.
@@ -95,11 +95,7 @@ impl Keyring {
         if config.keys.is_empty() || config.credentials.join(FILES_KEY).exists() {
             return Self::load(&config.credentials, config.cipher_library);
         }
-        Ok(Self {
-            files_key: None,
-            volumes: BTreeMap::new(),
-            library: config.cipher_library,
-        })
+        Ok(Self::new(None, config.cipher_library))
     }
 
     /// Writes `files.key` into an existing directory, if this ring has that key.

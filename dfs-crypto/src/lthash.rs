@@ -19,14 +19,9 @@ const DOMAIN: &[u8; 32] = b"dfs 2026-12 LtHash16 of one row.";
 
 /// The sum of a set of rows. The difference of two sums confirms a guess of what has changed, so a
 /// sum is as confidential as its rows.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
+#[debug("LtHash(..)")]
 pub struct LtHash([u8; SIZE_BYTES]);
-
-impl std::fmt::Debug for LtHash {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("LtHash(..)")
-    }
-}
 
 impl LtHash {
     pub const EMPTY: Self = Self([0; SIZE_BYTES]);

@@ -14,15 +14,11 @@ pub const RECORD_OVERHEAD_BYTES: usize = NONCE_SIZE_BYTES + TAG_SIZE_BYTES;
 
 /// AES-256-GCM over whole records: nonce 12, ciphertext, tag 16. The caller passes the record's
 /// type and position as `aad`.
+#[derive(derive_more::Debug)]
+#[debug("RecordSealer(..)")]
 pub struct RecordSealer {
     aead: Aead,
     nonces: NonceSource,
-}
-
-impl std::fmt::Debug for RecordSealer {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("RecordSealer(..)")
-    }
 }
 
 impl RecordSealer {
@@ -65,15 +61,10 @@ impl RecordSealer {
 }
 
 /// Keyed blake3 over (parent, name). Row keys contain this hash instead of the name.
-#[derive(Clone, Zeroize, ZeroizeOnDrop)]
+#[derive(Clone, Zeroize, ZeroizeOnDrop, derive_more::Debug)]
+#[debug("NameHasher(..)")]
 pub struct NameHasher {
     key: [u8; 32],
-}
-
-impl std::fmt::Debug for NameHasher {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("NameHasher(..)")
-    }
 }
 
 impl NameHasher {

@@ -8,21 +8,16 @@ use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, UnparsedPublicKey};
 use dfs_common::Cause;
 use dfs_common::wire::warrant::{Deed, Signature, Warrant};
 use rustls::pki_types::CertificateDer;
-use x509_parser::prelude::{FromDer, X509Certificate};
 
-use crate::certificate::{Credentials, PeerIdentity, identity_of};
+use crate::certificate::{Credentials, PeerIdentity, identity_of, parse};
 use crate::error::{CryptoError, Result};
 
 /// Signs with the key of a member's certificate.
+#[derive(derive_more::Debug)]
+#[debug("Signer(..)")]
 pub struct Signer {
     key: Ed25519KeyPair,
     certificate: CertificateDer<'static>,
-}
-
-impl std::fmt::Debug for Signer {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Signer(..)")
-    }
 }
 
 impl Signer {
@@ -74,8 +69,7 @@ impl Verifier {
     pub fn new(authority: &[u8], certificate: &[u8]) -> Result<Self> {
         let certificate = CertificateDer::from(certificate);
         crate::tls::verify_issued(authority, &certificate)?;
-        let (_, parsed) =
-            X509Certificate::from_der(&certificate).map_err(|error| CryptoError::BadCertificate(error.into()))?;
+        let parsed = parse(&certificate)?;
         Ok(Self {
             identity: identity_of(&certificate)?,
             public_key: parsed.public_key().subject_public_key.data.to_vec(),

@@ -94,15 +94,11 @@ pub fn issuer(cluster: ClusterId) -> String {
 }
 
 /// The key with which a cluster signs.
+#[derive(derive_more::Debug)]
+#[debug("Signer({})", self.key_id())]
 pub struct Signer {
     key: EncodingKey,
     public: MemberKey,
-}
-
-impl std::fmt::Debug for Signer {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Signer({})", self.key_id())
-    }
 }
 
 impl Signer {
@@ -133,8 +129,7 @@ impl Signer {
     /// the same one.
     pub fn of(authority: &CertificateAuthority) -> Result<Self> {
         let seed = authority.derive("dfs 2026-12 key that signs tokens");
-        let key = Ed25519KeyPair::from_seed_unchecked(seed.as_ref()).map_err(|_| CryptoError::Seal)?;
-        Self::load(key.to_pkcs8().map_err(|_| CryptoError::Seal)?.as_ref())
+        Self::load(&Self::from_seed(&seed)?)
     }
 
     fn key_id(&self) -> String {

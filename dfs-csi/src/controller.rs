@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use crate::cluster::{Cluster, wait};
 use crate::layout::{Layout, Name, Turns, flags_for, page};
 use crate::messages::{
-    Capacity, CapacityRange, Confirmed, ContentSource, CreateVolume, Empty, ExpandVolume, Id, List, OneVolume,
-    ValidateCapabilities, Validated, Volume, VolumeCapability, Volumes,
+    Capacity, CapacityRange, Confirmation, ContentSource, CreateVolume, Empty, ExpandVolume, Id, List, OneVolume,
+    ValidateCapabilities, Validation, Volume, VolumeCapability, Volumes,
 };
 use crate::status::{Answer, Code, required};
 
@@ -94,13 +94,10 @@ impl Call<'_> {
         check(&request.capabilities)?.map_err(|why| Code::InvalidArgument.because(why))?;
         let mut parameters = request.parameters.clone();
         parameters.retain(|key, _| !key.starts_with("csi.storage.k8s.io/"));
-        let is_known = |key: &&String| OF_VOLUME.iter().chain(&OF_POLICY).any(|known| known == key);
-        let mut unknown = parameters
-            .keys()
-            .filter(|key| !is_known(key))
-            .chain(request.mutable_parameters.keys());
-        if let Some(key) = unknown.next() {
-            let known = [&OF_VOLUME[..], &OF_POLICY].concat().join(", ");
+        let known = [&OF_VOLUME[..], &OF_POLICY].concat();
+        let unknown = parameters.keys().find(|key| !known.contains(&key.as_str()));
+        if let Some(key) = unknown.or_else(|| request.mutable_parameters.keys().next()) {
+            let known = known.join(", ");
             return Err(Code::InvalidArgument.because(format!("there is no parameter {key:?}; there are: {known}")));
         }
         let mut bytes = size_in(request.capacity_range.as_ref())?;
@@ -195,7 +192,7 @@ impl Call<'_> {
 
     fn remove_tree(&self, path: &Path) -> Answer<()> {
         if self.cluster.exists(path)? {
-            wait(self.cluster.at(path).remove_tree(0))?;
+            self.cluster.run("removal start", path, &["--wait".into()])?;
         }
         Ok(())
     }
@@ -214,15 +211,13 @@ impl Call<'_> {
         Ok(Capacity { bytes })
     }
 
-    pub(crate) fn validate(&self, request: &ValidateCapabilities) -> Answer<Validated> {
-        let (id, checked) = (
-            required("the volume's id", &request.volume_id)?,
-            check(&request.capabilities)?,
-        );
+    pub(crate) fn validate(&self, request: &ValidateCapabilities) -> Answer<Validation> {
+        let id = required("the volume's id", &request.volume_id)?;
+        let checked = check(&request.capabilities)?;
         self.existing(id)?;
         let capabilities = request.capabilities.clone();
-        Ok(Validated {
-            confirmed: checked.is_ok().then_some(Confirmed { capabilities }),
+        Ok(Validation {
+            confirmed: checked.is_ok().then_some(Confirmation { capabilities }),
             message: checked.err().unwrap_or_default(),
         })
     }

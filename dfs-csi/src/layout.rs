@@ -28,7 +28,7 @@ pub struct Layout {
 }
 
 /// A name that is safe in a path and in a command.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
 pub(crate) struct Name(String);
 
 impl Name {
@@ -42,12 +42,6 @@ impl Name {
     pub(crate) fn of(name: &str) -> Self {
         let plain = Self::parse(name).filter(|_| !name.starts_with(HASHED));
         plain.unwrap_or_else(|| Self(format!("{HASHED}{}", &blake3::hash(name.as_bytes()).to_hex()[..32])))
-    }
-}
-
-impl std::fmt::Display for Name {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.0)
     }
 }
 
@@ -142,17 +136,11 @@ pub(crate) fn page<T>(mut all: Vec<T>, asked: &List) -> Answer<(Vec<T>, String)>
     let first = first.ok_or_else(|| Code::Aborted.because("the token is not of this list"))?;
     let most =
         usize::try_from(asked.max_entries).map_err(|_| Code::InvalidArgument.because("max_entries is negative"))?;
-    let end = if most == 0 {
-        all.len()
-    } else {
-        all.len().min(first + most)
-    };
-    let next = if end < all.len() {
-        end.to_string()
-    } else {
-        String::new()
-    };
-    Ok((all.drain(first..end).collect(), next))
+    if most == 0 || first + most >= all.len() {
+        return Ok((all.split_off(first), String::new()));
+    }
+    let end = first + most;
+    Ok((all.drain(first..end).collect(), end.to_string()))
 }
 
 /// What calls are working on. Kubernetes repeats a call that takes long.

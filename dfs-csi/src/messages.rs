@@ -120,15 +120,15 @@ pub(crate) struct ValidateCapabilities {
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
-pub(crate) struct Confirmed {
+pub(crate) struct Confirmation {
     #[prost(message, repeated, tag = "2")]
     pub(crate) capabilities: Vec<VolumeCapability>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
-pub(crate) struct Validated {
+pub(crate) struct Validation {
     #[prost(message, optional, tag = "1")]
-    pub(crate) confirmed: Option<Confirmed>,
+    pub(crate) confirmed: Option<Confirmation>,
     #[prost(string, tag = "2")]
     pub(crate) message: String,
 }
@@ -223,7 +223,7 @@ pub(crate) struct Publish {
 
 /// A volume at a path of a node.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub(crate) struct Published {
+pub(crate) struct Publication {
     #[prost(string, tag = "1")]
     pub(crate) volume_id: String,
     #[prost(string, tag = "2")]

@@ -10,7 +10,7 @@ use rustix::io::Errno;
 use rustix::mount::{self, MountFlags, UnmountFlags};
 
 use crate::layout::{Layout, Name, Turns, flags_for};
-use crate::messages::{Condition, Empty, Publish, Published, Usage, VolumeStats};
+use crate::messages::{Condition, Empty, Publication, Publish, Usage, VolumeStats};
 use crate::status::{Answer, Code, failed, required};
 
 const BYTES: i32 = 1;
@@ -78,7 +78,7 @@ impl Node {
         Ok(Empty {})
     }
 
-    pub(crate) fn unpublish(&self, request: &Published) -> Answer<Empty> {
+    pub(crate) fn unpublish(&self, request: &Publication) -> Answer<Empty> {
         required("the volume's id", &request.volume_id)?;
         let target = Path::new(required("the target path", &request.path)?);
         let _turn = self.busy.take(target.display())?;
@@ -89,7 +89,7 @@ impl Node {
         }
     }
 
-    pub(crate) fn stats(&self, request: &Published) -> Answer<VolumeStats> {
+    pub(crate) fn stats(&self, request: &Publication) -> Answer<VolumeStats> {
         let id = required("the volume's id", &request.volume_id)?;
         let path = Path::new(required("the path", &request.path)?);
         let absent = || Code::NotFound.because(format!("volume {id:?} is not at {}", path.display()));

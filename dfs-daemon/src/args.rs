@@ -25,6 +25,7 @@ pub struct LogArgs {
 }
 
 #[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "independent flags")]
 pub struct MountArgs {
     /// An empty directory
     pub mount_point: PathBuf,
@@ -53,6 +54,9 @@ pub struct MountArgs {
     pub fake: bool,
     #[arg(long, hide = true)]
     pub own_session: bool,
+    /// Another command has made the mount point for itself; remove it at the end
+    #[arg(long, hide = true)]
+    pub temporary: bool,
 }
 
 #[derive(Debug, Args)]
@@ -187,7 +191,7 @@ pub(crate) fn cache_size(text: &str) -> Result<u64, String> {
     bytes.ok_or_else(|| "not a size of at least 1M, such as 500M or 10G".to_owned())
 }
 
-pub(crate) fn domain_name(text: &str) -> Result<String, String> {
+pub fn domain_name(text: &str) -> Result<String, String> {
     dfs_common::location::check_domain_name(text)
         .map(|()| text.to_owned())
         .map_err(|error| error.detail)

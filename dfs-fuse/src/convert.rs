@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use dfs_client::{Client, OpenMode};
 use dfs_common::wire::namespace::{Attributes, Caller, FileKind, NewMode, RenameMode, SetTime, XattrMode};
-use dfs_common::{Error, ErrorCode, FileHandleId, InodeId, Reason, Result, Timestamp, ValidName};
+use dfs_common::{Error, FileHandleId, InodeId, Result, Timestamp, ValidName};
 use fuser::{
     Errno, FileAttr, FileHandle, FileType, FopenFlags, INodeNo, OpenAccMode, OpenFlags, Owner, RenameFlags, Request,
     TimeOrNow,
@@ -32,11 +32,7 @@ enum Unsupported {
     SetxattrFlags(i32),
 }
 
-impl Reason for Unsupported {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::InvalidArgument
-    }
-}
+dfs_common::error_code!(Unsupported => InvalidArgument);
 
 pub(crate) const fn handle(handle: FileHandle) -> FileHandleId {
     FileHandleId(handle.0)
@@ -341,6 +337,8 @@ pub(crate) fn missing(name: &[u8]) -> Errno {
 
 #[cfg(test)]
 mod tests {
+    use dfs_common::ErrorCode;
+
     use super::*;
     use dfs_common::{Policy, access::Rights};
     use proptest::prelude::*;

@@ -25,7 +25,7 @@ use tokio::runtime::Handle;
 use crate::access_times::AccessTimes;
 use crate::capabilities::{self, AccessLists};
 use crate::convert::{self, Creation};
-use crate::handlers::{Asker, Handlers};
+use crate::handlers::{Handlers, StatOrigin};
 use crate::kernel::Kernel;
 use crate::locks::Lock;
 use crate::resumed::Negotiated;
@@ -74,10 +74,10 @@ impl Adapter {
 }
 
 /// The kernel names an open file only if it asks on behalf of its page cache.
-const fn asker(handle: Option<FileHandle>) -> Asker {
+const fn asker(handle: Option<FileHandle>) -> StatOrigin {
     match handle {
-        Some(_) => Asker::PageCache,
-        None => Asker::Program,
+        Some(_) => StatOrigin::PageCache,
+        None => StatOrigin::Program,
     }
 }
 
@@ -168,10 +168,8 @@ impl Filesystem for Adapter {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let (kind, new) = (
-            convert::kind_of_mode(mode),
-            Creation::new(self.creator(owner), mode, umask),
-        );
+        let kind = convert::kind_of_mode(mode);
+        let new = Creation::new(self.creator(owner), mode, umask);
         self.handlers
             .mknod(request, self.place(parent, name), kind, rdev, new, reply);
     }

@@ -10,6 +10,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use dfs_common::Trace;
 use parking_lot::Mutex;
 
+use crate::processes::field;
+
 const FOLLOWED_MAX: usize = 16;
 
 /// Threads whose ancestors are remembered.
@@ -32,9 +34,9 @@ struct State {
 
 /// Follows until it is dropped.
 #[derive(Debug)]
-pub struct Following(u32);
+pub struct Follower(u32);
 
-impl Following {
+impl Follower {
     /// `None`: too many processes are followed, or this one is already.
     pub fn start(pid: u32, trace: Trace) -> Option<Self> {
         let mut state = STATE.lock();
@@ -48,7 +50,7 @@ impl Following {
     }
 }
 
-impl Drop for Following {
+impl Drop for Follower {
     fn drop(&mut self) {
         let mut state = STATE.lock();
         state.followed.remove(&self.0);
@@ -77,10 +79,5 @@ pub(crate) fn trace_of(thread: u32) -> Option<Trace> {
 fn parent(thread: u32) -> Option<u32> {
     // procfs answers from memory, so this does not block.
     let status = std::fs::read_to_string(format!("/proc/{thread}/status")).ok()?;
-    status
-        .lines()
-        .find_map(|line| line.strip_prefix("PPid:"))?
-        .trim()
-        .parse()
-        .ok()
+    field(&status, "PPid")?.parse().ok()
 }

@@ -64,7 +64,7 @@ pub enum NotReplaced {
 
 /// What a mount that is being served needs for a handover.
 #[derive(Debug)]
-pub(crate) struct Served {
+pub(crate) struct LiveMount {
     pub(crate) client: Client,
     pub(crate) handlers: Arc<Handlers>,
     pub(crate) device: Weak<File>,
@@ -75,7 +75,7 @@ pub(crate) struct Served {
 /// Replaces this process, and returns only if it cannot.
 pub(crate) type Replace<'a> = &'a mut (dyn FnMut(&Handover, BorrowedFd<'_>) -> io::Error + Send);
 
-impl Served {
+impl LiveMount {
     pub(crate) async fn hand_over(&self, mount_point: &Path, replace: Replace<'_>) -> NotReplaced {
         let leaving = self.client.prepare_handover().await;
         let mut attempts = 0;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use dfs_common::id_map::UNMAPPED;
 use dfs_common::wire::namespace::{Attributes, Caller, SetAttributes};
-use dfs_common::{ErrorCode, IdMap, InodeId, MappedHost, Reason, Result};
+use dfs_common::{IdMap, InodeId, MappedHost, Result};
 use fuser::{FileAttr, Request};
 
 use crate::convert::{self, NOBODY};
@@ -24,15 +24,11 @@ enum Refusal {
     NotOwner(InodeId),
 }
 
-impl Reason for Refusal {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::Unmapped(_) => ErrorCode::InvalidArgument,
-            Self::Squashed(_) => ErrorCode::AccessDenied,
-            Self::NotOwner(_) => ErrorCode::NotPermitted,
-        }
-    }
-}
+dfs_common::error_code!(Refusal {
+    Unmapped => InvalidArgument,
+    Squashed => AccessDenied,
+    NotOwner => NotPermitted,
+});
 
 /// The map of uids or of gids, and the host's own id, which is `nobody` here.
 #[derive(Clone, Copy)]

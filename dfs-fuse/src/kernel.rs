@@ -56,7 +56,7 @@ pub(crate) struct Device {
     pub(crate) may_wait: bool,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Kernel {
     /// The inode where the mount begins. The kernel's number for it is 1.
     root: InodeId,
@@ -89,15 +89,7 @@ impl Kernel {
     pub(crate) fn new(root: InodeId) -> Self {
         Self {
             root,
-            device: OnceLock::new(),
-            threads: OnceLock::new(),
-            lookups: AtomicU32::new(0),
-            lookup_threads: Default::default(),
-            expires_names: AtomicBool::new(false),
-            maps_direct_handles: AtomicBool::new(false),
-            negotiated: OnceLock::new(),
-            files: Arc::default(),
-            recent: Arc::default(),
+            ..Self::default()
         }
     }
 

@@ -39,7 +39,7 @@ mod transfer;
 mod wal;
 
 pub use access_times::AccessTimes;
-pub use following::Following;
+pub use following::Follower;
 pub use handover::{Handover, NotReplaced};
 pub use mount::{
     Checks, Connection, IfInUse, MountError, MountOptions, Mounted, check_mount_point, mount, remount,

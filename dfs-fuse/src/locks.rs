@@ -83,31 +83,19 @@ fn call_named(syscall: &str, range: LockRange) -> Call {
     let command = words
         .nth(1)
         .and_then(|word| i64::from_str_radix(word.trim_start_matches("0x"), 16).ok());
-    match number {
-        Some(libc::SYS_flock) => Call {
-            family: LockFamily::Flock,
-            wait: LockWait::Always,
-        },
+    let (family, wait) = match number {
+        Some(libc::SYS_flock) => (LockFamily::Flock, LockWait::Always),
         // Deadlock detection covers only locks owned by a process, as in fcntl(2). An open file
         // description owns locks too, but no process that waits.
-        Some(libc::SYS_fcntl) if command == Some(i64::from(libc::F_SETLKW)) => Call {
-            family: LockFamily::Record,
-            wait: LockWait::UnlessDeadlocked,
-        },
-        Some(libc::SYS_fcntl) => Call {
-            family: LockFamily::Record,
-            wait: LockWait::Always,
-        },
+        Some(libc::SYS_fcntl) if command == Some(i64::from(libc::F_SETLKW)) => {
+            (LockFamily::Record, LockWait::UnlessDeadlocked)
+        }
+        Some(libc::SYS_fcntl) => (LockFamily::Record, LockWait::Always),
         // flock(2) locks whole files only.
-        _ if range != LockRange::WHOLE => Call {
-            family: LockFamily::Record,
-            wait: LockWait::Always,
-        },
-        _ => Call {
-            family: LockFamily::Unknown,
-            wait: LockWait::Always,
-        },
-    }
+        _ if range != LockRange::WHOLE => (LockFamily::Record, LockWait::Always),
+        _ => (LockFamily::Unknown, LockWait::Always),
+    };
+    Call { family, wait }
 }
 
 /// `None` for `F_UNLCK`, and for any value that is not a type of lock.

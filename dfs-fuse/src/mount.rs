@@ -27,7 +27,7 @@ use tokio::sync::oneshot;
 use crate::access_times::AccessTimes;
 use crate::capabilities::{self, AccessLists};
 use crate::filesystem::Adapter;
-use crate::handover::{Handover, NotReplaced, Replace, Served};
+use crate::handover::{Handover, LiveMount, NotReplaced, Replace};
 use crate::kernel::{Device, Kernel};
 use crate::mounts::{self, FILE_SYSTEM_TYPE};
 use crate::resumed;
@@ -151,7 +151,7 @@ pub enum MountError {
 pub struct Mounted {
     mount_point: PathBuf,
     ended: tokio::sync::Mutex<oneshot::Receiver<io::Result<()>>>,
-    served: Served,
+    served: LiveMount,
 }
 
 impl Mounted {
@@ -332,7 +332,7 @@ fn serve(
         number: connection.and_then(|connection| connection.number()),
         may_wait,
     });
-    let served = Served {
+    let served = LiveMount {
         client: client.clone(),
         handlers: Arc::clone(&handlers),
         device: Arc::downgrade(&device),

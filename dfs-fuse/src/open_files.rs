@@ -48,10 +48,10 @@ impl OpenFiles {
     }
 
     /// The file counts as open from now on.
-    pub(crate) fn open(self: &Arc<Self>, inode: InodeId) -> Opening {
+    pub(crate) fn open(self: &Arc<Self>, inode: InodeId) -> OpenGuard {
         self.0.lock().files.entry(inode).or_default().0 += 1;
         let files = Some(Arc::clone(self));
-        Opening { files, inode }
+        OpenGuard { files, inode }
     }
 
     pub(crate) fn release(&self, inode: InodeId, handle: FileHandleId) {
@@ -64,12 +64,12 @@ impl OpenFiles {
 
 /// An open in progress. The file is closed again when this is dropped.
 #[derive(Debug)]
-pub(crate) struct Opening {
+pub(crate) struct OpenGuard {
     files: Option<Arc<OpenFiles>>,
     inode: InodeId,
 }
 
-impl Opening {
+impl OpenGuard {
     /// It stays open until this handle is released.
     pub(crate) fn keep(mut self, handle: FileHandleId) {
         if let Some(files) = self.files.take() {
@@ -78,7 +78,7 @@ impl Opening {
     }
 }
 
-impl Drop for Opening {
+impl Drop for OpenGuard {
     fn drop(&mut self) {
         if let Some(files) = &self.files {
             files.0.lock().close(self.inode);
@@ -103,7 +103,7 @@ struct State {
     /// The kernel has got attributes or pages since the last notification.
     is_answered: bool,
     /// The latest answer that the kernel takes, unless a notification comes before its thread runs.
-    accepted: Option<Accepted>,
+    accepted: Option<AcceptedAnswer>,
     /// Answers in progress that the kernel takes in any case, and the thread of the last one.
     forcing: u32,
     forced: Option<u32>,
@@ -121,7 +121,7 @@ struct State {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Accepted {
+struct AcceptedAnswer {
     thread: u32,
     length_bytes: u64,
 }
@@ -210,7 +210,7 @@ impl OpenFile {
 
     /// Begins an answer that the kernel takes even after a notification. `None` if it has to be
     /// fetched again, because the file was refreshed after the count `asked` of `Recent`.
-    pub(crate) fn force(self: Arc<Self>, thread: u32, length_bytes: u64, asked: u64) -> Option<Forcing> {
+    pub(crate) fn force(self: Arc<Self>, thread: u32, length_bytes: u64, asked: u64) -> Option<ForcedAnswer> {
         let mut state = self.0.lock();
         if state.refreshed > asked {
             return None;
@@ -218,16 +218,16 @@ impl OpenFile {
         state.forcing += 1;
         (state.longest_bytes, state.told_bytes, state.accepted) = (length_bytes, length_bytes, None);
         drop(state);
-        Some(Forcing { file: self, thread })
+        Some(ForcedAnswer { file: self, thread })
     }
 
     /// A write through the kernel's pages begins. Unless it fills its last page, that page may be
     /// locked until the write is answered.
-    pub(crate) fn write(self: Arc<Self>, bytes: Range<u64>, page_bytes: u64) -> Writing {
+    pub(crate) fn write(self: Arc<Self>, bytes: Range<u64>, page_bytes: u64) -> PageWrite {
         let last = bytes.end.saturating_sub(1) / page_bytes * page_bytes;
         let is_filled = bytes.start <= last && bytes.end == last + page_bytes;
         self.0.lock().locked = (!is_filled).then_some(last..last + page_bytes);
-        Writing { file: self, bytes }
+        PageWrite { file: self, bytes }
     }
 
     pub(crate) fn truncate(self: Arc<Self>) -> Truncation {
@@ -328,19 +328,19 @@ impl Drop for Question {
         let is_alone = state.writes == self.writes && state.notified.is_none_or(|at| at + ARRIVAL <= self.arrived);
         if let Some(length_bytes) = self.length_bytes.filter(|_| is_alone) {
             let thread = self.thread;
-            state.accepted = Some(Accepted { thread, length_bytes });
+            state.accepted = Some(AcceptedAnswer { thread, length_bytes });
         }
     }
 }
 
 /// An answer that the kernel takes in any case. To be dropped after it is sent.
 #[derive(Debug)]
-pub(crate) struct Forcing {
+pub(crate) struct ForcedAnswer {
     file: Arc<OpenFile>,
     thread: u32,
 }
 
-impl Drop for Forcing {
+impl Drop for ForcedAnswer {
     fn drop(&mut self) {
         let mut state = self.file.0.lock();
         state.forcing -= 1;
@@ -360,12 +360,12 @@ impl Drop for Truncation {
 
 /// A write through the kernel's pages. To be dropped before it is answered.
 #[derive(Debug)]
-pub(crate) struct Writing {
+pub(crate) struct PageWrite {
     file: Arc<OpenFile>,
     bytes: Range<u64>,
 }
 
-impl Writing {
+impl PageWrite {
     /// The written bytes, if the kernel may have dropped their pages after it had changed them, and
     /// have read them again before this mount had the write.
     pub(crate) fn reread(&self, thread: u32) -> Option<(&OpenFile, Range<u64>)> {
@@ -377,7 +377,7 @@ impl Writing {
     }
 }
 
-impl Drop for Writing {
+impl Drop for PageWrite {
     fn drop(&mut self) {
         self.file.0.lock().locked = None;
     }

@@ -4,7 +4,7 @@
 //! again first. After a `chown` at another mount, it would let the former owner go on.
 
 use dfs_common::wire::namespace::{Attributes, Caller, SetAttributes};
-use dfs_common::{ErrorCode, InodeId, Reason};
+use dfs_common::{ErrorCode, InodeId};
 
 /// Bits of `CapEff` (`capabilities(7)`).
 const CAP_CHOWN: u64 = 1 << 0;
@@ -16,11 +16,7 @@ const CAP_FOWNER: u64 = 1 << 3;
 #[error("inode {0} has been given to another user")]
 pub(crate) struct NotOwner(InodeId);
 
-impl Reason for NotOwner {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::NotPermitted
-    }
-}
+dfs_common::error_code!(NotOwner => NotPermitted);
 
 /// `present` must be the file's attributes as they are now. The caller's thread is 0 if this
 /// process cannot see it; the kernel is believed then.

@@ -37,9 +37,9 @@ pub(crate) struct Pause {
 }
 
 /// The mount goes on when this is dropped.
-pub(crate) struct Paused<'a>(&'a Pause);
+pub(crate) struct PauseGuard<'a>(&'a Pause);
 
-impl Drop for Paused<'_> {
+impl Drop for PauseGuard<'_> {
     fn drop(&mut self) {
         let _parked = self.0.parked.lock();
         self.0.parks.store(false, Ordering::Release);
@@ -49,10 +49,10 @@ impl Drop for Paused<'_> {
 }
 
 impl Pause {
-    pub(crate) fn begin(&self) -> Paused<'_> {
+    pub(crate) fn begin(&self) -> PauseGuard<'_> {
         self.parks.store(true, Ordering::Release);
         self.suspends.send_replace(true);
-        Paused(self)
+        PauseGuard(self)
     }
 
     /// Blocks a FUSE thread for as long as a pause lasts.

@@ -27,12 +27,12 @@ const MAX_THREADS: usize = 1_024;
 pub(crate) struct Recent {
     /// [`KEEP`], except in tests, which may be preempted for longer.
     keep: Duration,
-    threads: Mutex<HashMap<u32, Remembered>>,
+    threads: Mutex<HashMap<u32, LastAnswer>>,
     changes: AtomicU64,
 }
 
 #[derive(Debug)]
-struct Remembered {
+struct LastAnswer {
     attributes: Attributes,
     /// The count of changes through this mount when the request arrived.
     changes: u64,
@@ -72,7 +72,7 @@ impl Recent {
         if thread == 0 || attributes.kind == FileKind::Directory {
             return;
         }
-        let remembered = Remembered {
+        let remembered = LastAnswer {
             attributes: attributes.clone(),
             changes: asked,
             at: Instant::now(),

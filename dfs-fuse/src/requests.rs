@@ -9,9 +9,9 @@ use std::time::Duration;
 use dfs_common::wire::observe::{About, Tally, is_routine};
 use dfs_common::{ErrorCode, InodeId, Result, Trace};
 use dfs_metrics::{MOUNT, is_failure};
-use dfs_tasks::activity::{self, Ended};
+use dfs_tasks::activity::{self, FinishedRequest};
 use dfs_tasks::{Span, contained, inline, trace};
-use fuser::{Errno, Request};
+use fuser::{Errno, ReplyEmpty, Request};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
@@ -110,7 +110,7 @@ impl Subject {
                 0
             }
         };
-        activity::note(&Ended {
+        activity::note(&FinishedRequest {
             uid: self.uid,
             inode: self.inode,
             operation: (self.operation as u8, self.operation.name()),
@@ -296,17 +296,19 @@ impl Requests {
     }
 }
 
+/// Answers a request whose only result is success or an error.
+pub(crate) fn answer_empty(reply: ReplyEmpty) -> impl FnOnce(std::result::Result<(), Errno>) + Send + 'static {
+    move |result| match result {
+        Ok(()) => reply.ok(),
+        Err(errno) => reply.error(errno),
+    }
+}
+
 /// Requests that take this long are logged, since their users will ask why.
 const SLOW: Duration = Duration::from_secs(1);
 
 fn slow(subject: Subject, took: Duration) {
-    let Subject {
-        operation,
-        inode,
-        thread,
-        ..
-    } = subject;
-    let operation = operation.name();
+    let (operation, inode, thread) = (subject.operation.name(), subject.inode, subject.thread);
     if took >= SLOW {
         let took_ms = took.as_millis() as u64;
         tracing::warn!(operation, %inode, thread, took_ms, "slow request");
@@ -316,13 +318,7 @@ fn slow(subject: Subject, took: Duration) {
 /// The errno for the kernel. Errors that an application cannot explain by itself are logged with
 /// their reason.
 fn report(subject: Subject, error: &dfs_common::Error) -> Errno {
-    let Subject {
-        operation,
-        inode,
-        thread,
-        ..
-    } = subject;
-    let operation = operation.name();
+    let (operation, inode, thread) = (subject.operation.name(), subject.inode, subject.thread);
     let code = error.code;
     let wants_explaining = matches!(
         error.errno(),

@@ -7,6 +7,8 @@
 
 use std::time::Duration;
 
+use crate::processes::field;
+
 /// Faster requests are never checked, so the common path costs one timer.
 const SLOW: Duration = Duration::from_millis(300);
 
@@ -61,22 +63,19 @@ fn signal_pending(status: &str) -> bool {
 
 /// Whether the thread has ended, and its parent has yet to reap it.
 fn has_ended(status: &str) -> bool {
-    let state = status.lines().find_map(|line| line.strip_prefix("State:"));
-    state.is_some_and(|state| state.trim_start().starts_with(['Z', 'X']))
+    field(status, "State").is_some_and(|state| state.starts_with(['Z', 'X']))
 }
 
 /// One of the signal masks in `/proc/PID/status`.
-fn mask(status: &str, field: &str) -> u64 {
-    status
-        .lines()
-        .find_map(|line| line.strip_prefix(field)?.strip_prefix(':'))
-        .and_then(|hex| u64::from_str_radix(hex.trim(), 16).ok())
+fn mask(status: &str, name: &str) -> u64 {
+    field(status, name)
+        .and_then(|hex| u64::from_str_radix(hex, 16).ok())
         .unwrap_or(0)
 }
 
 /// Whether `/proc/PID/status` shows a pending signal that will end the process.
 pub(crate) fn fatal_signal_pending(status: &str) -> bool {
-    let mask = |field| mask(status, field);
+    let mask = |name| mask(status, name);
     let pending = mask("SigPnd") | mask("ShdPnd");
     let held_back = mask("SigBlk") | mask("SigIgn") | mask("SigCgt") | HARMLESS;
     // Linux turns a fatal signal into SIGKILL for every thread, except signals that dump core,

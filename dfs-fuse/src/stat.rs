@@ -21,13 +21,11 @@ impl StatReply {
             Self::Stat(reply) => reply.attr(ttl, shown),
             Self::Statx(reply) => {
                 let btime = Some(system_time(attributes.crtime));
-                reply.statx(
-                    ttl,
-                    &StatxAttr {
-                        btime,
-                        ..StatxAttr::from(*shown)
-                    },
-                );
+                let attr = StatxAttr {
+                    btime,
+                    ..StatxAttr::from(*shown)
+                };
+                reply.statx(ttl, &attr);
             }
         }
     }

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use dfs_client::{Client, LockWait};
-use dfs_common::{ErrorCode, FileHandleId, InodeId, LockFamily, LockKind, LockRange, Reason, Result, ValidName};
+use dfs_common::{FileHandleId, InodeId, LockFamily, LockKind, LockRange, Result, ValidName};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
@@ -27,11 +27,7 @@ const FILES_MAX: usize = 4_096;
 )]
 struct OpenElsewhere(InodeId);
 
-impl Reason for OpenElsewhere {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::LockConflict
-    }
-}
+dfs_common::error_code!(OpenElsewhere => LockConflict);
 
 #[derive(Debug, Default)]
 pub(crate) struct WalIndexes {

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use dfs_common::{Cause, ErrorCode, InodeId, MetaId, NodeName, Reason, VolumeId};
+use dfs_common::{Cause, InodeId, MetaId, NodeName, VolumeId};
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum KeyError {
@@ -93,37 +93,18 @@ impl KeyError {
     }
 }
 
-impl Reason for KeyError {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::NotMember(_) | Self::Foreign(..) | Self::OtherMaster | Self::NotFile(_) | Self::Unshreddable(_) => {
-                ErrorCode::InvalidArgument
-            }
-            Self::InUse(..) | Self::NeedsBackup | Self::AwaitsBackup | Self::TooManyVersions(_) => ErrorCode::Busy,
-            Self::File(..) | Self::Stopped(..) => ErrorCode::Internal,
-            Self::BadInvitation(_)
-            | Self::BadBackup(_)
-            | Self::NotWritten(..)
-            | Self::BetterBackup(_)
-            | Self::BackupFile(..)
-            | Self::BadLogin(_) => ErrorCode::InvalidArgument,
-
-            Self::NoSuchBackup(_) => ErrorCode::NotFound,
-
-            Self::ProviderAway(..) => ErrorCode::Timeout,
-            Self::NoProvider => ErrorCode::NotSupported,
-            Self::Forbidden(..)
-            | Self::Invalid(_)
-            | Self::BadToken(_)
-            | Self::WrongLogin
-            | Self::TooManyAttempts(_)
-            | Self::Provider(..)
-            | Self::NoSubject(_) => ErrorCode::Unauthorized,
-            Self::NotLeader => ErrorCode::NotLeader,
-            Self::NoQuorum(_) | Self::Changed | Self::NoMaster | Self::TooFewWrappers { .. } => ErrorCode::Unreachable,
-            Self::Wrapper(..) | Self::WrapperHangs | Self::VolumeLost(_) | Self::ForeignKey(_) => ErrorCode::NoKey,
-            Self::TooManyVolumes => ErrorCode::NoSpace,
-            Self::Unexpected => ErrorCode::BadMessage,
-        }
-    }
-}
+dfs_common::error_code!(KeyError {
+    NotMember | Foreign | OtherMaster | NotFile | Unshreddable => InvalidArgument,
+    InUse | NeedsBackup | AwaitsBackup | TooManyVersions => Busy,
+    File | Stopped => Internal,
+    BadInvitation | BadBackup | NotWritten | BetterBackup | BackupFile | BadLogin => InvalidArgument,
+    NoSuchBackup => NotFound,
+    ProviderAway => Timeout,
+    NoProvider => NotSupported,
+    Forbidden | Invalid | BadToken | WrongLogin | TooManyAttempts | Provider | NoSubject => Unauthorized,
+    NotLeader => NotLeader,
+    NoQuorum | Changed | NoMaster | TooFewWrappers => Unreachable,
+    Wrapper | WrapperHangs | VolumeLost | ForeignKey => NoKey,
+    TooManyVolumes => NoSpace,
+    Unexpected => BadMessage,
+});

@@ -13,7 +13,7 @@ use tracing::{info, warn};
 use crate::attempts::Source;
 use crate::error::KeyError;
 
-use crate::provider::{Discovered, Poll};
+use crate::provider::{Poll, ProviderClient};
 use crate::service::{KeyService, RECORD_WAIT};
 use crate::vault::Ticket;
 
@@ -71,7 +71,7 @@ impl KeyService {
             GuestRequest::BeginAtProvider => {
                 let begun = self
                     .logins
-                    .at_provider(self.provider_of(&vault)?, Discovered::begin)
+                    .at_provider(self.provider_of(&vault)?, ProviderClient::begin)
                     .await;
                 begun.map_err(|_| KeyError::Unexpected)?.map(GuestResponse::Prompt)
             }

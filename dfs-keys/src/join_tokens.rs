@@ -47,7 +47,7 @@ fn revocation(hash: [u8; 32], ticket: &MachineTicket) -> Change {
 impl KeyService {
     pub(crate) async fn join_tokens(&self) -> Result<KeyResponse> {
         let (vault, now) = (self.current().await?, self.now());
-        let revoked = self.reporter.validity.lock().as_ref().map(|it| it.revoked.clone());
+        let revoked = self.reporter.revoked();
         let is_valid = |(name, issue)| revoked.as_ref().and_then(|all| all.get(&name)) <= Some(&issue);
         let of_machines = vault.machine_tickets.iter().filter_map(|(&hash, ticket)| {
             let free = ticket.free_seats(now);
@@ -115,7 +115,7 @@ impl KeyService {
             }],
         };
         let change = Change::MachineTicket(FOUNDER, Some(ticket));
-        self.once(by.1, |_| Ok((vec![change.clone()], KeyResponse::Done))).await
+        self.apply_once(by.1, vec![change]).await
     }
 
     /// A later machine may have the same name, so only joins `before` count.

@@ -10,11 +10,12 @@ use dfs_common::wire::machines::{
     Candidate, Census, DISKS_MAX, FoundStore, KeyFile, MachineAdmission, MachineApplication, MachineInvitation,
     SEATS_MAX, Seat,
 };
-use dfs_common::wire::members::{Confidential, GuestResponse, Invitation, MemberEvent};
+use dfs_common::wire::members::{Confidential, GuestResponse, MemberEvent};
 use dfs_common::wire::meta::UpdateId;
 use dfs_common::{CertificateIssue, Error, ErrorCode, MetaPlace, NodeName, Reason, Result, Role, Timestamp};
 use dfs_crypto::envelope::seal_file;
 use dfs_crypto::term::{Renewal, Term};
+use itertools::Itertools;
 use tracing::{info, warn};
 
 use crate::error::KeyError;
@@ -166,7 +167,6 @@ fn new_names(
     vault: &Vault,
     (seat, candidate, stores): (&Seat, &Candidate, &[FoundStore]),
     census: &Census,
-    hash: [u8; 32],
 ) -> Result<Vec<NodeName>> {
     let known = vault
         .members
@@ -184,16 +184,7 @@ fn new_names(
     // It has the authority's key anyway, and the cluster must outlast its first machine.
     if seat.servers.iter().any(|server| server.role == Role::Keys) {
         for role in [Role::Admin, Role::Client] {
-            names.push(name_for(
-                vault,
-                Invitation {
-                    role,
-                    number: None,
-                    address: None,
-                    hash,
-                    seconds: 0,
-                },
-            )?);
+            names.push(name_for(vault, role, None, None)?);
         }
     }
     Ok(names)
@@ -215,22 +206,13 @@ impl KeyService {
                 KeyError::BadInvitation("a join token lasts at most 7d, and is for 1 to 1,000 machines").into(),
             );
         }
-        let servers: Vec<_> = seats
-            .iter()
-            .flat_map(|seat| &seat.servers)
-            .map(ToString::to_string)
-            .collect();
-        let what = format!(
-            "{} machines; servers: {}",
-            seats.len(),
-            if seats.iter().any(|seat| seat.spreads_groups) {
-                "those that share a machine".into()
-            } else if servers.is_empty() {
-                "none".into()
-            } else {
-                servers.join(", ")
-            }
-        );
+        let mut servers = seats.iter().flat_map(|seat| &seat.servers).join(", ");
+        if seats.iter().any(|seat| seat.spreads_groups) {
+            servers = "those that share a machine".into();
+        } else if servers.is_empty() {
+            servers = "none".into();
+        }
+        let what = format!("{} machines; servers: {servers}", seats.len());
         self.record(by, MemberEvent::InviteMachines(what)).await?;
         let now = self.now().nanos;
         let until = Timestamp::from_nanos(now.saturating_add(i64::from(seconds) * 1_000_000_000));
@@ -246,12 +228,8 @@ impl KeyService {
                 .iter()
                 .filter(|(_, it)| it.is_old(Timestamp::from_nanos(now)));
             let changes = old.map(|(&hash, it)| Change::MachineTicket(hash, it.archived()));
-            Ok((
-                changes
-                    .chain([Change::MachineTicket(hash, Some(ticket.clone()))])
-                    .collect(),
-                KeyResponse::Done,
-            ))
+            let new = Change::MachineTicket(hash, Some(ticket.clone()));
+            Ok((changes.chain([new]).collect(), KeyResponse::Done))
         };
         self.once(by.1, invite).await
     }
@@ -316,7 +294,7 @@ impl KeyService {
                 Some((server, census.servers.get(&server)?.issue.max(promised).next()))
             };
             let mut members: Vec<_> = seat.servers.iter().filter_map(next_issue).collect();
-            let names = new_names(&vault, (&seat, candidate, stores), &census, hash)?;
+            let names = new_names(&vault, (&seat, candidate, stores), &census)?;
             for name in names {
                 let issue = self.metadata.issue(name).await.map_err(interrupted)?;
                 let has_predecessor = census.servers.contains_key(&name);

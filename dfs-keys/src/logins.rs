@@ -13,7 +13,7 @@ use tokio::sync::watch;
 
 use crate::error::KeyError;
 
-use crate::provider::{Discovered, Fault, Poll};
+use crate::provider::{Fault, Poll, ProviderClient};
 
 /// How long a guest waits for the provider, before it is told to ask again.
 pub(crate) const PROVIDER_WAIT: Duration = Duration::from_secs(10);
@@ -24,7 +24,7 @@ const KEPT: Duration = Duration::from_mins(2);
 /// Guests for whom the provider is being asked.
 const POLLS_MAX: usize = 128;
 
-type Cached = (BootInstant, Arc<Discovered>);
+type CachedProvider = (BootInstant, Arc<ProviderClient>);
 
 pub(crate) type Answer = watch::Receiver<Option<Result<Poll>>>;
 
@@ -32,7 +32,7 @@ pub(crate) type Answer = watch::Receiver<Option<Result<Poll>>>;
 /// the guest asks again.
 #[derive(Default)]
 pub(crate) struct Logins {
-    provider: Arc<Mutex<Option<Cached>>>,
+    provider: Arc<Mutex<Option<CachedProvider>>>,
     /// By the hash of the code and the guest's key.
     pub(crate) polls: Mutex<BTreeMap<[u8; 32], (BootInstant, Answer)>>,
 }
@@ -42,7 +42,7 @@ impl Logins {
     pub(crate) fn at_provider<T: Send + 'static>(
         &self,
         (provider, options): (Provider, ProviderOptions),
-        work: impl FnOnce(&Discovered) -> Result<T, Fault> + Send + 'static,
+        work: impl FnOnce(&ProviderClient) -> Result<T, Fault> + Send + 'static,
     ) -> tokio::task::JoinHandle<Result<T>> {
         let cache = Arc::clone(&self.provider);
         tokio::task::spawn_blocking(move || {
@@ -52,7 +52,7 @@ impl Logins {
                 .clone()
                 .filter(|(at, it)| at.elapsed() < KEPT && it.is(&provider, &options));
             let discover = || {
-                let found = Arc::new(Discovered::new(provider, options)?);
+                let found = Arc::new(ProviderClient::new(provider, options)?);
                 *cache.lock() = Some((BootInstant::now(), Arc::clone(&found)));
                 Ok(found)
             };

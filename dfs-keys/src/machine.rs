@@ -84,7 +84,7 @@ impl StateMachine for Machine {
 
 /// Adds a hash to what consensus writes, and does not encrypt it. The keys in it are sealed, and
 /// the group must be able to start when no server can open anything.
-pub(crate) struct Hashed;
+pub(crate) struct HashSeal;
 
 fn hash(aad: &[u8], plain: &[u8]) -> blake3::Hash {
     blake3::Hasher::new()
@@ -93,7 +93,7 @@ fn hash(aad: &[u8], plain: &[u8]) -> blake3::Hash {
         .finalize()
 }
 
-impl Seal for Hashed {
+impl Seal for HashSeal {
     fn seal(&self, aad: &[u8], plain: &[u8]) -> Result<Vec<u8>, MachineError> {
         Ok([plain, hash(aad, plain).as_bytes()].concat())
     }

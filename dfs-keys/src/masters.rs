@@ -38,7 +38,7 @@ struct MasterFile {
 }
 
 #[derive(Debug, Default)]
-struct Known {
+struct Inventory {
     files: BTreeMap<MasterId, MasterFile>,
     keys: BTreeMap<MasterId, MasterKey>,
     /// The present wrapper has wrapped or opened these since the start.
@@ -59,7 +59,7 @@ pub(crate) struct Masters {
     default_wrapper: Wrapper,
     /// One thread at a time uses the wrapper and the files, so one that hangs costs no others.
     turn: Arc<Semaphore>,
-    known: Mutex<Known>,
+    known: Mutex<Inventory>,
 }
 
 impl Masters {
@@ -71,7 +71,7 @@ impl Masters {
         credentials: &Path,
     ) -> Result<Arc<Self>> {
         fs::create_dir_all(&directory).map_err(KeyError::file(&directory))?;
-        let mut known = Known::default();
+        let mut known = Inventory::default();
         for entry in fs::read_dir(&directory).map_err(KeyError::file(&directory))? {
             let path = entry.map_err(KeyError::file(&directory))?.path();
             if path.extension().is_some_and(|extension| extension == "new") {

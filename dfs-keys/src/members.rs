@@ -1,6 +1,7 @@
 //! Requests of members about certificates: renewals, invitations, and how users may log in.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use dfs_common::access::FIRST_USER;
@@ -18,7 +19,7 @@ use tracing::info;
 
 use crate::attempts::Source;
 use crate::error::KeyError;
-use crate::provider::Discovered;
+use crate::provider::ProviderClient;
 use crate::service::{KeyService, RECORD_WAIT};
 use crate::updates::Requester;
 use crate::vault::{Change, Ticket, Vault};
@@ -48,11 +49,8 @@ impl KeyService {
         let term = Term::new(from, Term::USUAL, Renewal::Automatic);
         let certificate = self.authority.certify((peer.name, peer.issue), key, term)?;
         info!(peer = %peer.name, "a certificate is renewed");
-        let _ = tokio::time::timeout(
-            RECORD_WAIT,
-            self.record((peer.name, UpdateId::fresh()), MemberEvent::Renew),
-        )
-        .await;
+        let recorded = self.record((peer.name, UpdateId::fresh()), MemberEvent::Renew);
+        let _ = tokio::time::timeout(RECORD_WAIT, recorded).await;
         Ok(certificate)
     }
 
@@ -97,7 +95,7 @@ impl KeyService {
             if let Some(answer) = vault.answer(request) {
                 return Ok(answer);
             }
-            let name = name_for(&vault, invitation)?;
+            let name = name_for(&vault, invitation.role, invitation.number, invitation.address)?;
             let mut member = vault.member(name);
             let seconds = i64::from(invitation.seconds);
             member.ticket = Some(Ticket {
@@ -175,7 +173,7 @@ impl KeyService {
         };
         if let Some(provider) = provider.clone() {
             let issuer = provider.issuer.clone();
-            let found = dfs_tasks::spawn_blocking(move || Discovered::new(provider, options)).await;
+            let found = dfs_tasks::spawn_blocking(move || ProviderClient::new(provider, options)).await;
             // An administrator who waits for the answer should see any fault at once.
             found
                 .map_err(|_| KeyError::Unexpected)?
@@ -185,7 +183,7 @@ impl KeyService {
         self.record(by, MemberEvent::SetLogin(format!("the provider is {what}")))
             .await?;
         let changes = vec![Change::Provider(provider), Change::ProviderOptions(sealed)];
-        self.once(by.1, |_| Ok((changes.clone(), KeyResponse::Done))).await
+        self.apply_once(by.1, changes).await
     }
 
     pub(crate) fn provider_of(&self, vault: &Vault) -> Result<(Provider, ProviderOptions)> {
@@ -216,9 +214,9 @@ impl KeyService {
 
 pub(crate) fn name_for(
     vault: &Vault,
-    Invitation {
-        role, number, address, ..
-    }: Invitation,
+    role: Role,
+    number: Option<u64>,
+    address: Option<SocketAddr>,
 ) -> Result<NodeName, KeyError> {
     let numbers = match (role, address) {
         (Role::Storage, Some(_)) => 1..u64::from(u32::MAX),

@@ -147,7 +147,7 @@ impl Http {
 }
 
 /// A provider whose endpoints are known.
-pub(crate) struct Discovered {
+pub(crate) struct ProviderClient {
     provider: Provider,
     options: ProviderOptions,
     http: Http,
@@ -156,7 +156,7 @@ pub(crate) struct Discovered {
     keys: Keys,
 }
 
-impl Discovered {
+impl ProviderClient {
     pub(crate) fn new(provider: Provider, options: ProviderOptions) -> Result<Self, Fault> {
         let issuer = dfs_http::private(&provider.issuer).map_err(Fault::Final)?;
         let proxy = match &options.proxy {

@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use dfs_common::config::ClusterConfig;
 use dfs_common::wire::keys::LogMark;
-use dfs_common::wire::members::{Addresses, Validity};
+use dfs_common::wire::members::{Addresses, Revoked, Validity};
 use dfs_common::{MetaId, NodeName, Role};
 use dfs_consensus::room::Room;
-use dfs_consensus::{Replaced, ServiceReport};
+use dfs_consensus::{RequiredIssues, ServiceReport};
 use dfs_net::BootInstant;
 use parking_lot::Mutex;
 
@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 pub(crate) struct Reporter {
     pub(crate) config: ClusterConfig,
     pub(crate) machine: dfs_common::location::MachineReport,
-    pub(crate) replaced: Replaced,
+    pub(crate) replaced: RequiredIssues,
     pub(crate) service_report: Arc<Mutex<ServiceReport>>,
     /// See `RaftOptions::committed`.
     pub(crate) committed: Arc<Mutex<LogMark>>,
@@ -38,6 +38,10 @@ impl Reporter {
             keys.extend(&validity.key_servers);
         }
         (meta, keys)
+    }
+
+    pub(crate) fn revoked(&self) -> Option<Revoked> {
+        self.validity.lock().as_ref().map(|it| it.revoked.clone())
     }
 
     /// The host names of servers: as they have reported them, or else as they are configured.

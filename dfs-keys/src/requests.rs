@@ -96,11 +96,8 @@ impl KeyService {
         if let Err(refusal) = authorize(peer, &request) {
             warn!("{refusal}");
             let (asker, detail) = (peer, refusal.to_string());
-            let _ = tokio::time::timeout(
-                RECORD_WAIT,
-                self.metadata.ask(KeyServerRequest::Refused { asker, detail }),
-            )
-            .await;
+            let recorded = self.metadata.ask(KeyServerRequest::Refused { asker, detail });
+            let _ = tokio::time::timeout(RECORD_WAIT, recorded).await;
             return Err(refusal.into());
         }
         match request {
@@ -194,11 +191,8 @@ impl KeyService {
         // It serves from memory even if the wrapper is still missing, which its status shows.
         let _ = self.masters.store(master, key).await;
         // A recovery must work while the metadata group is down too.
-        let _ = tokio::time::timeout(
-            RECORD_WAIT,
-            self.metadata.record((peer, UpdateId::fresh()), KeyEvent::Recover),
-        )
-        .await;
+        let recorded = self.metadata.record((peer, UpdateId::fresh()), KeyEvent::Recover);
+        let _ = tokio::time::timeout(RECORD_WAIT, recorded).await;
         Ok(KeyResponse::Done)
     }
 

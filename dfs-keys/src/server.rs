@@ -11,7 +11,7 @@ use dfs_common::format::Format;
 use dfs_common::wire::keys::LogMark;
 use dfs_common::{Cause, ClusterId, MetaId, NodeName, Result, Role};
 use dfs_consensus::room::Room;
-use dfs_consensus::{BetweenServers, Consensus, RaftConsensus, RaftOptions, Replaced, reset_for_rebuild};
+use dfs_consensus::{BetweenServers, Consensus, RaftConsensus, RaftOptions, RequiredIssues, reset_for_rebuild};
 use dfs_crypto::{CertificateAuthority, Credentials, Keyring, Recipient};
 use dfs_disk::directory::{LockedDirectory, Unusable};
 use dfs_net::{BootInstant, CancellationToken, Endpoint, GroupLeader};
@@ -24,7 +24,7 @@ use crate::backup;
 use crate::backup::known::Backups;
 use crate::error::KeyError;
 use crate::logins::Logins;
-use crate::machine::{Hashed, Machine};
+use crate::machine::{HashSeal, Machine};
 use crate::masters::Masters;
 use crate::metadata::Metadata;
 use crate::report;
@@ -96,7 +96,7 @@ impl KeyServer {
         let reporter = Reporter {
             config: config.clone(),
             machine: dfs_net::machine::report(Some(node), credentials.issue()),
-            replaced: Replaced::open(replaced.clone(), endpoint.clone(), Arc::clone(&service_report))
+            replaced: RequiredIssues::open(replaced.clone(), endpoint.clone(), Arc::clone(&service_report))
                 .map_err(KeyError::file(replaced))?,
             service_report,
             committed: Arc::new(Mutex::new(LogMark::UNKNOWN)),
@@ -197,7 +197,7 @@ async fn start_engine(
     let (_, members) = reporter.addresses();
     let start = || {
         let (ids, room) = (members.keys().copied().collect(), Arc::clone(&reporter.room));
-        let mut options = RaftOptions::new(cluster, me, ids, directory.to_owned(), Arc::new(Hashed), room);
+        let mut options = RaftOptions::new(cluster, me, ids, directory.to_owned(), Arc::new(HashSeal), room);
         options.segment_size_bytes = SEGMENT_BYTES;
         (options.snapshot_every, options.keep_behind_snapshot) = (SNAPSHOT_EVERY, SNAPSHOT_EVERY);
         options.service_report = Arc::clone(&reporter.service_report);

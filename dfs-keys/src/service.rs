@@ -140,6 +140,11 @@ impl KeyService {
         }
     }
 
+    /// [`Self::once`] for changes that do not depend on the vault.
+    pub(crate) async fn apply_once(&self, id: UpdateId, changes: Vec<Change>) -> Result<KeyResponse> {
+        self.once(id, |_| Ok((changes.clone(), KeyResponse::Done))).await
+    }
+
     /// Changes one volume, which gets its first key if it has none. `change` is called again if
     /// another change came between.
     pub(crate) async fn change<T>(

@@ -138,6 +138,6 @@ impl KeyService {
             self.metadata.record(by, KeyEvent::SetCustodians).await?;
             self.rekey(Some(key), by.1).await?;
         }
-        self.once(by.1, |_| Ok((Vec::new(), KeyResponse::Done))).await
+        self.apply_once(by.1, Vec::new()).await
     }
 }

@@ -131,6 +131,10 @@ impl Command {
     }
 }
 
+fn changes_of<K: Clone, V: Clone>(rows: &BTreeMap<K, V>, change: fn(K, V) -> Change) -> impl Iterator<Item = Change> {
+    rows.iter().map(move |(key, value)| change(key.clone(), value.clone()))
+}
+
 impl Vault {
     /// Returns whether the command was made for this revision.
     pub(crate) fn apply(&mut self, command: Command) -> bool {
@@ -181,26 +185,11 @@ impl Vault {
 
     /// The changes that build this vault from an empty one, apart from master key and answers.
     pub(crate) fn as_changes(&self) -> impl Iterator<Item = Change> {
-        let volumes = self
-            .volumes
-            .iter()
-            .map(|(&id, volume)| Change::Volume(id, volume.clone()));
-        let members = self
-            .members
-            .iter()
-            .map(|(&name, member)| Change::Member(name, member.clone()));
-        let backups = self
-            .backups
-            .iter()
-            .map(|(place, it)| Change::Backup(place.clone(), Some(it.clone())));
-        let lost = self
-            .lost
-            .iter()
-            .map(|(&id, versions)| Change::Lost(id, versions.clone()));
-        let tickets = self
-            .machine_tickets
-            .iter()
-            .map(|(&hash, it)| Change::MachineTicket(hash, Some(it.clone())));
+        let volumes = changes_of(&self.volumes, Change::Volume);
+        let members = changes_of(&self.members, Change::Member);
+        let backups = changes_of(&self.backups, |place, it| Change::Backup(place, Some(it)));
+        let lost = changes_of(&self.lost, Change::Lost);
+        let tickets = changes_of(&self.machine_tickets, |hash, it| Change::MachineTicket(hash, Some(it)));
         let settings = [
             Change::Provider(self.provider.clone()),
             Change::ProviderOptions(self.provider_options.clone()),

@@ -12,6 +12,7 @@ const META: &[Role] = &[Role::Meta];
 const ANY_SERVER: &[Role] = &[Role::Meta, Role::Storage, Role::Keys];
 const STORAGE: &[Role] = &[Role::Storage];
 const MOUNTS: &[Role] = &[Role::Client];
+const APIS: &[Role] = &[Role::Admin];
 const SERVERS: &[Role] = &[Role::Meta, Role::Storage];
 const ALL: &[Role] = &[Role::Meta, Role::Storage, Role::Client, Role::Keys];
 
@@ -20,6 +21,8 @@ const ALL: &[Role] = &[Role::Meta, Role::Storage, Role::Client, Role::Keys];
 pub enum Process {
     Of(Role),
     Gateway,
+    /// `dfs api` or `dfs console`.
+    Api,
 }
 
 impl From<Role> for Process {
@@ -33,6 +36,7 @@ impl Process {
         match self {
             Self::Of(role) => role,
             Self::Gateway => Role::Client,
+            Self::Api => Role::Admin,
         }
     }
 
@@ -41,6 +45,7 @@ impl Process {
         match self {
             Self::Of(role) => work.by.contains(&role) && !is_of_gateways,
             Self::Gateway => is_of_gateways,
+            Self::Api => work.by == APIS,
         }
     }
 }
@@ -158,6 +163,16 @@ operations! {
         Other = "other", "everything else";
     }
     GATEWAY = "dfs_gateway_request" by MOUNTS, &[Denied, Failed], "Requests that a gateway answers."
+}
+
+operations! {
+    /// What programs and the console's pages ask for.
+    ApiOperation {
+        Read = "read", "a `GET`";
+        Change = "change", "a `POST` that answers when it is done";
+        Job = "job", "a job, until its end";
+    }
+    API = "dfs_api_operation" by APIS, &[Denied, Failed], "Operations of the API and the console."
 }
 
 operations! {
@@ -345,10 +360,11 @@ singles! {
 }
 
 /// Every kind of work that is measured.
-pub(crate) fn works() -> [&'static Work; 6] {
+pub(crate) fn works() -> [&'static Work; 7] {
     [
         &MOUNT.work,
         &GATEWAY.work,
+        &API.work,
         &METADATA.work,
         &CHAIN.work,
         &CONSENSUS.work,

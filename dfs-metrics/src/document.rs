@@ -95,6 +95,8 @@ pub(crate) fn document() -> String {
             work.help,
             if Process::Gateway.does(work) {
                 "gateway".to_owned()
+            } else if Process::Api.does(work) {
+                "API, console".to_owned()
             } else {
                 exporters(work.by)
             },
@@ -160,7 +162,7 @@ pub(crate) fn page(process: impl Into<Process>, format: Format) -> String {
 fn every_process_exports_fewer_than_250_samples_with_known_names() {
     let known = document();
     let roles = [Role::Meta, Role::Storage, Role::Client, Role::Keys].map(Process::Of);
-    for process in roles.into_iter().chain([Process::Gateway]) {
+    for process in roles.into_iter().chain([Process::Gateway, Process::Api]) {
         for format in [Format::Classic, Format::OpenMetrics] {
             let page = page(process, format);
             let samples: Vec<_> = page.lines().filter(|line| !line.starts_with('#')).collect();
@@ -192,7 +194,7 @@ fn only_openmetrics_ends_with_a_mark() {
 fn metrics_and_their_labels_are_those_of_the_list() {
     let mut offered = BTreeSet::new();
     let roles = [Role::Meta, Role::Storage, Role::Client, Role::Keys].map(Process::Of);
-    for process in roles.into_iter().chain([Process::Gateway]) {
+    for process in roles.into_iter().chain([Process::Gateway, Process::Api]) {
         let (role, page) = (process.role(), page(process, Format::Classic));
         let types = page.lines().filter_map(|line| line.strip_prefix("# TYPE "));
         offered.extend(types.map(|name_and_type| format!("{role} {name_and_type}")));

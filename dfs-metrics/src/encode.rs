@@ -22,18 +22,12 @@ pub(crate) enum Format {
 }
 
 /// The metrics of this process.
+#[derive(derive_more::Debug)]
 pub(crate) struct Metrics<R> {
     pub(crate) process: Process,
     /// Reads what the process knows.
+    #[debug(skip)]
     pub(crate) read: R,
-}
-
-impl<R> fmt::Debug for Metrics<R> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Metrics")
-            .field("process", &self.process)
-            .finish_non_exhaustive()
-    }
 }
 
 impl<R: Fn(&mut Readings) + Send + Sync + 'static> Collector for Metrics<R> {

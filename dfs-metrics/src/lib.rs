@@ -27,10 +27,10 @@ mod process;
 mod readings;
 
 pub use catalogue::{
-    CHAIN, CONSENSUS, ChainRequest, ConsensusStep, Count, DISK, DiskOperation, GATEWAY, GatewayOperation, METADATA,
-    MOUNT, MetadataRequest, MountOperation, Process, Reading,
+    API, ApiOperation, CHAIN, CONSENSUS, ChainRequest, ConsensusStep, Count, DISK, DiskOperation, GATEWAY,
+    GatewayOperation, METADATA, MOUNT, MetadataRequest, MountOperation, Process, Reading,
 };
 pub use exporter::export;
 pub use failure::is_failure;
-pub use operations::{Operation, Operations, Timed};
+pub use operations::{Operation, OperationTimer, Operations};
 pub use readings::Readings;

@@ -76,7 +76,7 @@ struct Series {
 
 /// What was measured of one operation.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Measured {
+pub(crate) struct Histogram {
     pub(crate) buckets: [u64; BOUNDS_US.len() + 1],
     pub(crate) sum: Duration,
 }
@@ -115,15 +115,15 @@ impl<O: Operation> Operations<O> {
     }
 
     /// Starts measuring an operation.
-    pub fn begin(&'static self, operation: O) -> Timed {
+    pub fn begin(&'static self, operation: O) -> OperationTimer {
         self.begin_within(operation, Duration::MAX)
     }
 
     /// Like [`Self::begin`], for an operation whose future is dropped when `deadline` has passed.
     /// That counts as a failure.
-    pub fn begin_within(&'static self, operation: O, deadline: Duration) -> Timed {
+    pub fn begin_within(&'static self, operation: O, deadline: Duration) -> OperationTimer {
         self.work.in_progress.fetch_add(1, Ordering::Relaxed);
-        Timed {
+        OperationTimer {
             work: &self.work,
             operation: operation.index(),
             begun: Instant::now(),
@@ -170,9 +170,9 @@ impl Work {
         self.in_progress.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn measured(&self, operation: usize) -> Measured {
+    pub(crate) fn measured(&self, operation: usize) -> Histogram {
         let series = &self.series[operation];
-        Measured {
+        Histogram {
             buckets: std::array::from_fn(|bucket| series.buckets[bucket].load(Ordering::Relaxed)),
             sum: Duration::from_nanos(series.sum_ns.load(Ordering::Relaxed)),
         }
@@ -187,7 +187,7 @@ impl Work {
 /// unless the deadline has passed.
 #[derive(Debug)]
 #[must_use]
-pub struct Timed {
+pub struct OperationTimer {
     work: &'static Work,
     operation: usize,
     begun: Instant,
@@ -202,7 +202,7 @@ enum Outcome {
     Ended(Option<Failure>),
 }
 
-impl Timed {
+impl OperationTimer {
     /// Makes it an exemplar if the spans of this trace are kept.
     pub fn of(mut self, trace: Option<Trace>) -> Self {
         self.trace = trace.filter(|trace| trace.span != SpanId::NONE);
@@ -215,7 +215,7 @@ impl Timed {
     }
 }
 
-impl Drop for Timed {
+impl Drop for OperationTimer {
     fn drop(&mut self) {
         let took = self.begun.elapsed();
         let failure = match self.outcome {

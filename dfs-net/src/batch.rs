@@ -28,7 +28,7 @@ pub(crate) enum Kind {
 
 pub(crate) type Answer = Result<(StorageResponse, Bytes), NetError>;
 
-pub(crate) struct Waiting {
+pub(crate) struct QueuedWrite {
     pub(crate) write: BatchedWrite,
     pub(crate) payload: Bytes,
     pub(crate) deadline: Duration,
@@ -37,7 +37,7 @@ pub(crate) struct Waiting {
 
 #[derive(Default)]
 pub(crate) struct Batch {
-    writes: Mutex<Vec<Waiting>>,
+    writes: Mutex<Vec<QueuedWrite>>,
     due: Notify,
 }
 
@@ -50,26 +50,26 @@ pub(crate) struct Batches {
 }
 
 /// Counts a write until it is dropped.
-pub(crate) struct Unanswered<'a> {
+pub(crate) struct WriteGuard<'a> {
     count: &'a AtomicUsize,
     pub(crate) is_alone: bool,
 }
 
-impl Drop for Unanswered<'_> {
+impl Drop for WriteGuard<'_> {
     fn drop(&mut self) {
         self.count.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
 impl Batches {
-    pub(crate) fn begin(&self) -> Unanswered<'_> {
+    pub(crate) fn begin(&self) -> WriteGuard<'_> {
         let count = &self.unanswered;
         let is_alone = count.fetch_add(1, Ordering::Relaxed) == 0;
-        Unanswered { count, is_alone }
+        WriteGuard { count, is_alone }
     }
 
     /// Adds a write. Returns its batch if that is new: the caller must then [`Self::gather`] it.
-    pub(crate) fn join(&self, kind: Kind, write: Waiting) -> Option<Arc<Batch>> {
+    pub(crate) fn join(&self, kind: Kind, write: QueuedWrite) -> Option<Arc<Batch>> {
         let mut open = self.open.lock();
         let batch = Arc::clone(open.entry(kind).or_default());
         let mut writes = batch.writes.lock();
@@ -85,7 +85,7 @@ impl Batches {
     /// Makes the background batch due if it has a write to this chunk, since the peer applies no
     /// later one before it.
     pub(crate) fn hurry(&self, chunk: ChunkId) {
-        let is_earlier = |it: &Waiting| matches!(&it.write.write, Write::Forward(it) if it.request.chunk == chunk);
+        let is_earlier = |it: &QueuedWrite| matches!(&it.write.write, Write::Forward(it) if it.request.chunk == chunk);
         if let Some(batch) = self.open.lock().get(&Kind::Background)
             && batch.writes.lock().iter().any(is_earlier)
         {
@@ -94,7 +94,7 @@ impl Batches {
     }
 
     /// Lets other writes join the batch, and returns those whose callers still wait.
-    pub(crate) async fn gather(&self, kind: Kind, batch: Arc<Batch>) -> Vec<Waiting> {
+    pub(crate) async fn gather(&self, kind: Kind, batch: Arc<Batch>) -> Vec<QueuedWrite> {
         match kind {
             Kind::Awaited(..) => tokio::task::yield_now().await,
             Kind::Background => drop(tokio::time::timeout(GATHER, batch.due.notified()).await),
@@ -118,7 +118,7 @@ mod tests {
         ChunkId::new(DataId::numbered(number), ChunkIndex(0))
     }
 
-    fn waiting() -> (Waiting, oneshot::Receiver<Answer>) {
+    fn waiting() -> (QueuedWrite, oneshot::Receiver<Answer>) {
         let request = MutateRequest {
             chain: ChainId(1),
             epoch: Epoch(1),
@@ -148,7 +148,7 @@ mod tests {
             oneshot::channel(),
         );
         (
-            Waiting {
+            QueuedWrite {
                 write,
                 payload: Bytes::new(),
                 deadline: GATHER,

@@ -28,7 +28,7 @@ pub(crate) const HELLO_MAX_BYTES: usize = 256;
 
 /// How to reach another process: the name in its certificate, and its address.
 #[derive(Clone)]
-pub(crate) struct There {
+pub(crate) struct Destination {
     /// Weak, so that a handle on a peer does not keep the socket open.
     pub(crate) local: Weak<Local>,
     pub(crate) name: NodeName,
@@ -40,7 +40,7 @@ pub(crate) struct There {
 
 /// An established connection and the identity of its peer.
 #[derive(Clone, Debug)]
-pub(crate) struct Standing {
+pub(crate) struct Channel {
     pub(crate) connection: Connection,
     pub(crate) address: SocketAddr,
     pub(crate) identity: PeerIdentity,
@@ -49,7 +49,7 @@ pub(crate) struct Standing {
     pub(crate) protocol: u32,
 }
 
-impl There {
+impl Destination {
     pub(crate) fn new(local: &Arc<Local>, name: NodeName, address: SocketAddr) -> Self {
         Self {
             local: Arc::downgrade(local),
@@ -93,22 +93,22 @@ impl There {
         }
     }
 
-    fn refused(&self, reason: Cause) -> NetError {
+    fn refused(&self, reason: impl Into<Cause>) -> NetError {
         NetError::Refused {
             peer: self.name,
             address: self.address(),
-            reason,
+            reason: reason.into(),
         }
     }
 
     /// Closes the connection if the peer's certificate has become invalid in the meantime.
-    pub(crate) fn still_accepts(&self, standing: Standing) -> Result<Standing, NetError> {
+    pub(crate) fn still_accepts(&self, standing: Channel) -> Result<Channel, NetError> {
         let required = self.local.upgrade().map(|local| local.valid.clone());
         match required.map_or(Ok(()), |required| required.check(&standing.identity)) {
             Ok(()) => Ok(standing),
             Err(reason) => {
                 reason.close(&standing.connection);
-                Err(self.refused(reason.into()))
+                Err(self.refused(reason))
             }
         }
     }
@@ -120,7 +120,7 @@ impl There {
         Ok((standing.met, standing.address))
     }
 
-    pub(crate) async fn connect(&self, lane: Lane) -> Result<Standing, NetError> {
+    pub(crate) async fn connect(&self, lane: Lane) -> Result<Channel, NetError> {
         self.try_connect(lane).await.inspect_err(|_| self.look_again())
     }
 
@@ -134,7 +134,7 @@ impl There {
         self.refused(rejection.with_source(error))
     }
 
-    async fn try_connect(&self, lane: Lane) -> Result<Standing, NetError> {
+    async fn try_connect(&self, lane: Lane) -> Result<Channel, NetError> {
         let local = self
             .local
             .upgrade()
@@ -168,7 +168,7 @@ impl There {
         local: &Local,
         (connecting, address): (quinn::Connecting, SocketAddr),
         lane: Lane,
-    ) -> Result<Standing, NetError> {
+    ) -> Result<Channel, NetError> {
         let classify = |error| self.classify(error);
         let connection = connecting.await.map_err(classify)?;
         let identity = peer_certificate(&connection).and_then(|certificate| identity_of(&certificate).ok());
@@ -176,17 +176,14 @@ impl There {
             Some(identity) if identity.cluster == local.cluster && identity.name == self.name => identity,
             Some(identity) => {
                 Rejection::other("not who was called").close(&connection);
-                return Err(self.refused(
-                    format!(
-                        "its certificate is of {} in cluster {}",
-                        identity.name, identity.cluster
-                    )
-                    .into(),
-                ));
+                return Err(self.refused(format!(
+                    "its certificate is of {} in cluster {}",
+                    identity.name, identity.cluster
+                )));
             }
             None => {
                 Rejection::other("no dfs certificate").close(&connection);
-                return Err(self.refused("its certificate is not a dfs certificate".into()));
+                return Err(self.refused("its certificate is not a dfs certificate"));
             }
         };
         local.socket.met(address.ip());
@@ -217,17 +214,14 @@ impl There {
         let protocol = hello.protocols.common(protocols);
         let Some(protocol) = protocol.filter(|_| hello.cluster == local.cluster) else {
             Rejection::other("another protocol or cluster").close(&connection);
-            return Err(self.refused(
-                format!(
-                    "it speaks {} for cluster {}, this is {} for cluster {}",
-                    hello.protocols, hello.cluster, protocols, local.cluster
-                )
-                .into(),
-            ));
+            return Err(self.refused(format!(
+                "it speaks {} for cluster {}, this is {} for cluster {}",
+                hello.protocols, hello.cluster, protocols, local.cluster
+            )));
         };
         // A caller reads its responses as they arrive, so its receive window need not be small.
         connection.set_receive_window(VarInt::from_u32(SERVER_WINDOW_BYTES));
-        Ok(Standing {
+        Ok(Channel {
             connection,
             address,
             identity,

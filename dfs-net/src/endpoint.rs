@@ -15,10 +15,10 @@ use quinn::VarInt;
 use tokio_util::sync::CancellationToken;
 
 use crate::boxed::BoxFuture;
-use crate::connect::There;
+use crate::connect::Destination;
 use crate::error::NetError;
-use crate::liveness::{self, Watched};
-use crate::local::{Local, Presented};
+use crate::liveness::{self, WatchState};
+use crate::local::{Local, TlsIdentity};
 use crate::peer::{Peer, PeerInner};
 use crate::server::{self, Service};
 
@@ -34,18 +34,14 @@ pub struct Endpoint {
     inner: Arc<EndpointInner>,
 }
 
+#[derive(derive_more::Debug)]
+#[debug("Endpoint({} at {})", local.name, local.address)]
 struct EndpointInner {
     local: Arc<Local>,
-    watched: Arc<Watched>,
+    watched: Arc<WatchState>,
     /// Peers keep their connections even when no handle refers to them, because a handshake costs
     /// more than any request.
     peers: Mutex<HashMap<(NodeName, SocketAddr), Arc<PeerInner>>>,
-}
-
-impl std::fmt::Debug for EndpointInner {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Endpoint({} at {})", self.local.name, self.local.address)
-    }
 }
 
 impl Endpoint {
@@ -83,7 +79,7 @@ impl Endpoint {
         Box::pin(async move {
             let local = Arc::new(Local::bind(protocols, credentials, listen, incarnation).await?);
             let inner = EndpointInner {
-                watched: Arc::new(Watched::new(Arc::clone(&local.watch_secret))),
+                watched: Arc::new(WatchState::new(Arc::clone(&local.watch_secret))),
                 local,
                 peers: Mutex::new(HashMap::new()),
             };
@@ -168,12 +164,7 @@ impl Endpoint {
 
     /// Takes the names that metadata and key servers have reported. A replaced server's is another.
     pub fn hear_reported_names(&self, table: &dfs_common::RoutingTable) {
-        let servers = table
-            .locations
-            .iter()
-            .filter(|(name, _)| name.role != dfs_common::Role::Storage);
-        let names = servers.filter_map(|(&name, location)| Some((name, location.host.clone()?)));
-        self.inner.local.names.lock().extend(names);
+        self.inner.local.names.lock().extend(table.host_names());
     }
 
     /// The peer with the longest round trip, among those that were called lately. `None`: all are
@@ -221,7 +212,7 @@ impl Endpoint {
     /// Uses later credentials of the same member. Requests in flight finish on their connections,
     /// which end after them.
     pub(crate) fn present(&self, credentials: &Credentials) -> Result<(), NetError> {
-        *self.inner.local.presented.lock() = Presented::new(credentials)?;
+        *self.inner.local.presented.lock() = TlsIdentity::new(credentials)?;
         self.inner.peers.lock().values().for_each(|peer| peer.retire());
         Ok(())
     }
@@ -238,15 +229,15 @@ impl Endpoint {
     pub fn peer(&self, name: NodeName, address: SocketAddr) -> Peer {
         let mut peers = self.inner.peers.lock();
         if let Some(known) = peers.get(&(name, address)).cloned() {
-            return Peer::from(known);
+            return Peer { inner: known };
         }
         if peers.len() >= PEERS_KEPT {
             peers.retain(|_, peer| Arc::strong_count(peer) > 1);
         }
-        let there = There::new(&self.inner.local, name, address);
+        let there = Destination::new(&self.inner.local, name, address);
         let peer = Arc::new(PeerInner::new(there, self.inner.local.name));
         peers.insert((name, address), Arc::clone(&peer));
-        Peer::from(peer)
+        Peer { inner: peer }
     }
 
     /// Answers requests with `service` until `shutdown` is cancelled.

@@ -135,7 +135,7 @@ impl<D> DerefMut for Servers<D> {
 
 /// Which request of a [`hedge`] was answered first.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Hedged<T> {
+pub enum HedgeWinner<T> {
     First(T),
     /// The first request is still in flight.
     Second(T),
@@ -146,16 +146,16 @@ pub async fn hedge<T, F: Future<Output = T>>(
     mut first: Pin<&mut impl Future<Output = T>>,
     after: Duration,
     second: impl FnOnce() -> F,
-) -> Hedged<T> {
+) -> HedgeWinner<T> {
     tokio::select! {
         biased;
-        answer = &mut first => return Hedged::First(answer),
+        answer = &mut first => return HedgeWinner::First(answer),
         () = tokio::time::sleep(after) => {}
     }
     tokio::select! {
         biased;
-        answer = first => Hedged::First(answer),
-        answer = second() => Hedged::Second(answer),
+        answer = first => HedgeWinner::First(answer),
+        answer = second() => HedgeWinner::Second(answer),
     }
 }
 
@@ -216,9 +216,9 @@ mod tests {
     async fn the_second_request_starts_late_and_the_earlier_answer_wins() {
         let ms = Duration::from_millis;
         for (first_ms, winner, took_ms, is_hedged) in [
-            (90, Hedged::First(()), 90, false),
-            (120, Hedged::First(()), 120, true),
-            (900, Hedged::Second(()), 150, true),
+            (90, HedgeWinner::First(()), 90, false),
+            (120, HedgeWinner::First(()), 120, true),
+            (900, HedgeWinner::Second(()), 150, true),
         ] {
             let (start, mut asked) = (Instant::now(), false);
             let second = || {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use dfs_common::wire::members::{GuestRequest, GuestResponse};
 use dfs_common::wire::{ALPN, Protocols};
-use dfs_common::{Cause, ErrorCode, NodeName, Reason, codec};
+use dfs_common::{Cause, NodeName, codec};
 use dfs_crypto::certificate::{Fingerprint, dns_name};
 use dfs_crypto::tls;
 use quinn::crypto::rustls::QuicClientConfig;
@@ -16,7 +16,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
 use crate::error::NetError;
-use crate::handshakes::{Handshake, Handshakes, Standing};
+use crate::handshakes::{Handshake, Handshakes, Reputation};
 use crate::rejection::Rejection;
 use crate::transport::{self, Transports};
 
@@ -36,11 +36,7 @@ const WORK: Duration = Duration::from_secs(15);
 #[error("this key server speaks {}; use the same version of dfs", Protocols::OURS)]
 struct OtherProtocol;
 
-impl Reason for OtherProtocol {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::Incompatible
-    }
-}
+dfs_common::error_code!(OtherProtocol => Incompatible);
 
 /// The guests of one server.
 #[derive(Debug)]
@@ -61,7 +57,7 @@ impl Guests {
     /// `None`: there are too many.
     pub(crate) fn place(&self, from: IpAddr) -> Option<(Handshake, SemaphorePermit<'_>)> {
         Some((
-            self.by_address.begin(from, Standing::Stranger)?,
+            self.by_address.begin(from, Reputation::Stranger)?,
             self.all.try_acquire().ok()?,
         ))
     }

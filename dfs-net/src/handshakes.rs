@@ -15,7 +15,7 @@ const UNPROVEN_MAX: usize = 32;
 
 /// What is known of a caller before its handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Standing {
+pub(crate) enum Reputation {
     /// Its address may be forged.
     Unproven,
     /// It receives packets at its address.
@@ -24,7 +24,7 @@ pub(crate) enum Standing {
     Known,
 }
 
-impl Standing {
+impl Reputation {
     /// Such a caller gets a place while fewer handshakes than this are in progress.
     const fn total_max(self) -> usize {
         match self {
@@ -64,13 +64,13 @@ pub(crate) struct Handshake {
 
 impl Handshakes {
     /// `None` if there is no place for this caller.
-    pub(crate) fn begin(&self, address: IpAddr, standing: Standing) -> Option<Handshake> {
+    pub(crate) fn begin(&self, address: IpAddr, standing: Reputation) -> Option<Handshake> {
         let mut counts = self.0.lock();
         if counts.total >= standing.total_max() {
             return None;
         }
-        let proven = (standing != Standing::Unproven).then(|| match standing {
-            Standing::Known => address,
+        let proven = (standing != Reputation::Unproven).then(|| match standing {
+            Reputation::Known => address,
             _ => network_of(address),
         });
         if let Some(address) = proven {
@@ -115,25 +115,25 @@ mod tests {
         IpAddr::from([10, 0, 0, number])
     }
 
-    fn fill(handshakes: &Handshakes, address: IpAddr, standing: Standing) -> Vec<Handshake> {
+    fn fill(handshakes: &Handshakes, address: IpAddr, standing: Reputation) -> Vec<Handshake> {
         std::iter::from_fn(|| handshakes.begin(address, standing)).collect()
     }
 
     #[test]
     fn forging_an_address_takes_none_of_its_places() {
         let handshakes = Handshakes::default();
-        let forged = fill(&handshakes, address(1), Standing::Unproven);
+        let forged = fill(&handshakes, address(1), Reputation::Unproven);
         assert_eq!(forged.len(), UNPROVEN_MAX);
-        assert_eq!(fill(&handshakes, address(1), Standing::Stranger).len(), 8);
+        assert_eq!(fill(&handshakes, address(1), Reputation::Stranger).len(), 8);
     }
 
     #[test]
     fn strangers_on_many_machines_leave_places_for_known_peers() {
         let handshakes = Handshakes::default();
-        let strangers = (1..100).flat_map(|number| fill(&handshakes, address(number), Standing::Stranger));
+        let strangers = (1..100).flat_map(|number| fill(&handshakes, address(number), Reputation::Stranger));
         let strangers: Vec<_> = strangers.collect();
         assert_eq!(strangers.len(), 192);
-        assert_eq!(fill(&handshakes, address(200), Standing::Known).len(), 32);
+        assert_eq!(fill(&handshakes, address(200), Reputation::Known).len(), 32);
         drop(strangers);
         let counts = handshakes.0.lock();
         assert!(counts.total == 0 && counts.by_address.is_empty(), "{counts:?}");
@@ -143,10 +143,10 @@ mod tests {
     fn the_addresses_of_one_ipv6_network_share_their_places() {
         let handshakes = Handshakes::default();
         let at = |text: &str| text.parse::<IpAddr>().unwrap();
-        let _first = fill(&handshakes, at("2001:db8::1"), Standing::Stranger);
-        assert!(handshakes.begin(at("2001:db8::2"), Standing::Stranger).is_none());
-        assert!(handshakes.begin(at("2001:db8:0:1::2"), Standing::Stranger).is_some());
-        let _mapped = fill(&handshakes, at("::ffff:10.0.0.1"), Standing::Stranger);
-        assert!(handshakes.begin(at("::ffff:10.0.0.2"), Standing::Stranger).is_some());
+        let _first = fill(&handshakes, at("2001:db8::1"), Reputation::Stranger);
+        assert!(handshakes.begin(at("2001:db8::2"), Reputation::Stranger).is_none());
+        assert!(handshakes.begin(at("2001:db8:0:1::2"), Reputation::Stranger).is_some());
+        let _mapped = fill(&handshakes, at("::ffff:10.0.0.1"), Reputation::Stranger);
+        assert!(handshakes.begin(at("::ffff:10.0.0.2"), Reputation::Stranger).is_some());
     }
 }

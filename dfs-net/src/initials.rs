@@ -7,7 +7,6 @@
 //! few packets are read from each address, and more from addresses where a peer with a valid
 //! certificate was seen. A caller whose packet is dropped sends it again within milliseconds.
 
-use std::fmt;
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, IoSliceMut};
 use std::net::{IpAddr, SocketAddr};
@@ -118,14 +117,16 @@ fn opening(packet: &[u8]) -> Option<Opening> {
 }
 
 /// A socket that drops most of a flood of Initial packets.
-pub(crate) struct Sieved {
+#[derive(derive_more::Debug)]
+#[debug("FilteredSocket({socket:?})")]
+pub(crate) struct FilteredSocket {
     socket: Arc<dyn AsyncUdpSocket>,
     /// One for each kind of [`Opening`], so that a flood of bare packets does not keep out callers
     /// that return with their token.
     admissions: Mutex<[Admission; 2]>,
 }
 
-impl Sieved {
+impl FilteredSocket {
     pub(crate) fn new(socket: Arc<dyn AsyncUdpSocket>) -> Self {
         Self {
             socket,
@@ -148,13 +149,7 @@ impl Sieved {
     }
 }
 
-impl fmt::Debug for Sieved {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Sieved({:?})", self.socket)
-    }
-}
-
-impl AsyncUdpSocket for Sieved {
+impl AsyncUdpSocket for FilteredSocket {
     fn create_io_poller(self: Arc<Self>) -> Pin<Box<dyn UdpPoller>> {
         Arc::clone(&self.socket).create_io_poller()
     }

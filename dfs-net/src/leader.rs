@@ -10,7 +10,7 @@ use dfs_common::wire::Lane;
 use dfs_common::wire::keys::KeyResponse;
 use dfs_common::wire::members::Addresses;
 use dfs_common::wire::meta::MetaResponse;
-use dfs_common::{Error, ErrorCode, MetaId, NodeName, Reason, Result, RetryClass, Role};
+use dfs_common::{Error, ErrorCode, MetaId, NodeName, Result, RetryClass, Role};
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -61,11 +61,7 @@ impl Redirect for KeyResponse {
 #[error("{0} knows no leader of its group; a majority of those servers must run")]
 struct NoLeader(NodeName);
 
-impl Reason for NoLeader {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::Unreachable
-    }
-}
+dfs_common::error_code!(NoLeader => Unreachable);
 
 /// The servers of one role.
 #[derive(Debug)]

@@ -15,16 +15,16 @@ use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use quinn::{ClientConfig, Runtime, ServerConfig, TokioRuntime};
 
 use crate::error::NetError;
-use crate::initials::Sieved;
+use crate::initials::FilteredSocket;
 use crate::liveness::greeting::WatchSecret;
 use crate::refusals::Refusals;
 use crate::runtime::InlineRuntime;
 use crate::transport::{self, Transports};
-use crate::validity::Valid;
+use crate::validity::Validator;
 
 pub(crate) struct Local {
     pub(crate) quic: quinn::Endpoint,
-    pub(crate) socket: Arc<Sieved>,
+    pub(crate) socket: Arc<FilteredSocket>,
     pub(crate) cluster: ClusterId,
     pub(crate) name: NodeName,
     pub(crate) protocols: Mutex<Protocols>,
@@ -32,7 +32,7 @@ pub(crate) struct Local {
     pub(crate) incarnation: Incarnation,
     pub(crate) address: SocketAddr,
     pub(crate) watch_secret: Arc<WatchSecret>,
-    pub(crate) valid: Valid,
+    pub(crate) valid: Validator,
     /// Key servers that have moved, as the metadata group has told this process.
     pub(crate) key_servers: Mutex<Addresses>,
     /// The host names of servers.
@@ -41,17 +41,17 @@ pub(crate) struct Local {
     /// The servers that have called the certificate of this endpoint revoked or replaced.
     pub(crate) expelled_by: Mutex<BTreeSet<NodeName>>,
     transports: Transports,
-    pub(crate) presented: Mutex<Presented>,
+    pub(crate) presented: Mutex<TlsIdentity>,
 }
 
 /// The credentials that new connections use.
-pub(crate) struct Presented {
+pub(crate) struct TlsIdentity {
     pub(crate) credentials: Credentials,
     client: Arc<QuicClientConfig>,
     server: Arc<QuicServerConfig>,
 }
 
-impl Presented {
+impl TlsIdentity {
     pub(crate) fn new(credentials: &Credentials) -> Result<Self, NetError> {
         let guests = match credentials.name().role {
             Role::Keys => Guests::Welcome,
@@ -74,7 +74,7 @@ impl Local {
         listen: SocketAddr,
         incarnation: Incarnation,
     ) -> Result<Self, NetError> {
-        let presented = Mutex::new(Presented::new(credentials)?);
+        let presented = Mutex::new(TlsIdentity::new(credentials)?);
         let socket = transport::socket(listen).await?;
         let fail = |error: std::io::Error| NetError::Bind {
             address: listen,
@@ -82,7 +82,7 @@ impl Local {
         };
         // Nothing is accepted before `accept_connections`: a process that only sends requests must
         // not collect handshakes of strangers.
-        let socket = Arc::new(Sieved::new(TokioRuntime.wrap_udp_socket(socket).map_err(fail)?));
+        let socket = Arc::new(FilteredSocket::new(TokioRuntime.wrap_udp_socket(socket).map_err(fail)?));
         let config = transport::endpoint_config();
         let sieved = Arc::clone(&socket) as _;
         let quic =
@@ -97,7 +97,7 @@ impl Local {
             incarnation,
             address,
             watch_secret: Arc::new(WatchSecret::draw()?),
-            valid: Valid::default(),
+            valid: Validator::default(),
             key_servers: Mutex::default(),
             names: Mutex::default(),
             refusals: Refusals::default(),

@@ -14,7 +14,7 @@ use dfs_common::Trace;
 use dfs_common::units::{MAX_ANSWER_SIZE_BYTES, MAX_HEADER_SIZE_BYTES, MAX_PAYLOAD_SIZE_BYTES};
 use dfs_common::wire::observe::{About, SpanKind};
 use dfs_common::wire::{Introduction, Lane};
-use dfs_common::{Backoff, ErrorCode, Incarnation, NodeName, Reason, Role, codec};
+use dfs_common::{Backoff, Incarnation, NodeName, Role, codec};
 use dfs_tasks::{Span, trace};
 use parking_lot::Mutex;
 use quinn::{RecvStream, SendStream, VarInt, WriteError};
@@ -26,7 +26,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::batch::Batches;
 use crate::boxed::BoxFuture;
-use crate::connect::{Standing, There};
+use crate::connect::{Channel, Destination};
 use crate::distance::{FAR_MAX, NEAR};
 use crate::error::NetError;
 use crate::frame::{self, FrameError, ORIGIN_BYTES, PREFIX_BYTES, ResetOnDrop};
@@ -63,11 +63,7 @@ enum BadMessage {
     Answer { peer: NodeName, error: FrameError },
 }
 
-impl Reason for BadMessage {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::BadMessage
-    }
-}
+dfs_common::error_code!(BadMessage => BadMessage);
 
 /// A handle on another process. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -75,8 +71,10 @@ pub struct Peer {
     pub(crate) inner: Arc<PeerInner>,
 }
 
+#[derive(derive_more::Debug)]
+#[debug("Peer({} at {})", there.name, there.address())]
 pub(crate) struct PeerInner {
-    there: There,
+    there: Destination,
     me: NodeName,
     control: Arc<Slot>,
     bulk: [Arc<Slot>; BULK_CONNECTIONS],
@@ -98,13 +96,7 @@ impl Drop for PeerInner {
     }
 }
 
-impl std::fmt::Debug for PeerInner {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Peer({} at {})", self.there.name, self.there.address())
-    }
-}
-
-type Attempt = watch::Receiver<Option<Result<Standing, NetError>>>;
+type Attempt = watch::Receiver<Option<Result<Channel, NetError>>>;
 
 /// Holds one connection, or the attempt to make one.
 struct Slot {
@@ -129,7 +121,7 @@ impl Default for Slot {
 }
 
 struct SlotState {
-    standing: Option<Standing>,
+    standing: Option<Channel>,
     attempt: Option<Attempt>,
     backoff: Backoff,
     not_before: Option<Instant>,
@@ -146,12 +138,6 @@ impl Default for SlotState {
             not_before: None,
             was_used: false,
         }
-    }
-}
-
-impl From<Arc<PeerInner>> for Peer {
-    fn from(inner: Arc<PeerInner>) -> Self {
-        Self { inner }
     }
 }
 
@@ -251,7 +237,7 @@ impl Peer {
 }
 
 impl PeerInner {
-    pub(crate) fn new(there: There, me: NodeName) -> Self {
+    pub(crate) fn new(there: Destination, me: NodeName) -> Self {
         Self {
             there,
             me,
@@ -358,10 +344,9 @@ impl PeerInner {
                 Role::Client => window.acquire_many(size_kib as u32).await.ok(),
                 Role::Meta | Role::Storage | Role::Admin | Role::Keys => None,
             };
-            let (send, recv, connection) = self.open(slot, lane).await?;
+            let (send, mut recv, connection) = self.open(slot, lane).await?;
             let began = Instant::now();
             let mut send = ResetOnDrop(send);
-            let mut recv = recv;
             let deadline_ms = u32::try_from(deadline.as_millis()).unwrap_or(u32::MAX);
             match frame::write(&mut send.0, deadline_ms, &frame::origin(trace), header, payload).await {
                 Ok(()) => send.0.finish().map_err(|error| self.there.unreachable(error))?,
@@ -411,7 +396,7 @@ impl PeerInner {
         }
     }
 
-    async fn connection(&self, slot: &Arc<Slot>, lane: Lane) -> Result<Standing, NetError> {
+    async fn connection(&self, slot: &Arc<Slot>, lane: Lane) -> Result<Channel, NetError> {
         let mut attempt = {
             let mut state = slot.state.lock();
             state.was_used = true;
@@ -511,7 +496,7 @@ async fn close_when_unused(slot: Weak<Slot>, connection: usize) {
         sleep(UNUSED).await;
         let Some(slot) = slot.upgrade() else { return };
         let mut state = slot.state.lock();
-        let is_watched = |standing: &Standing| standing.connection.stable_id() == connection;
+        let is_watched = |standing: &Channel| standing.connection.stable_id() == connection;
         let Some(standing) = state.standing().filter(is_watched) else {
             return;
         };
@@ -526,7 +511,7 @@ async fn close_when_unused(slot: Weak<Slot>, connection: usize) {
 }
 
 impl Slot {
-    fn standing(&self) -> Option<Standing> {
+    fn standing(&self) -> Option<Channel> {
         self.state.lock().standing()
     }
 
@@ -538,19 +523,19 @@ impl Slot {
         }
     }
 
-    fn forget(&self, dead: &Standing) {
-        let is_dead = |standing: &mut Standing| standing.connection.stable_id() == dead.connection.stable_id();
+    fn forget(&self, dead: &Channel) {
+        let is_dead = |standing: &mut Channel| standing.connection.stable_id() == dead.connection.stable_id();
         self.state.lock().standing.take_if(is_dead);
     }
 }
 
 impl SlotState {
-    fn standing(&self) -> Option<Standing> {
-        let stands = |standing: &&Standing| standing.connection.close_reason().is_none();
+    fn standing(&self) -> Option<Channel> {
+        let stands = |standing: &&Channel| standing.connection.close_reason().is_none();
         self.standing.as_ref().filter(stands).cloned()
     }
 
-    fn finish(&mut self, result: &Result<Standing, NetError>) {
+    fn finish(&mut self, result: &Result<Channel, NetError>) {
         self.attempt = None;
         self.standing = result.as_ref().ok().cloned();
         // If nobody listens, the other host's kernel said so, and another attempt costs little.

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use dfs_bft::answers::{agree, is_transient, tally};
 use dfs_common::wire::byzantine::MEMBERS;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, UpdateId};
-use dfs_common::{Error, ErrorCode, MetaId, NodeName, Reason, Result, Role};
+use dfs_common::{Error, ErrorCode, MetaId, NodeName, Result, Role};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -55,15 +55,11 @@ pub type Call = BoxFuture<'static, MetaResponse>;
 #[error("no three of the four metadata servers gave the same answer in time ({0})")]
 struct NoQuorum(String);
 
-impl Reason for NoQuorum {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::Timeout
-    }
-}
+dfs_common::error_code!(NoQuorum => Timeout);
 
 /// What three servers have answered. It may be a refusal.
 #[derive(Debug)]
-pub struct Agreed {
+pub struct QuorumAnswer {
     pub response: MetaResponse,
     /// Some server was asked more than once.
     pub repeated: bool,
@@ -164,7 +160,7 @@ pub async fn ask_all(
     deadline: Instant,
     reserve: Option<&Reserve>,
     call: &(dyn Fn(usize, Duration) -> Call + Sync),
-) -> Result<Agreed> {
+) -> Result<QuorumAnswer> {
     let start = |at| {
         Some(call(
             at,
@@ -178,7 +174,7 @@ pub async fn ask_all(
     };
     if let Some(at) = left_out {
         if let Some(response) = calls.of_three(deadline.min(Instant::now() + RESERVE_AFTER)).await {
-            return Ok(Agreed {
+            return Ok(QuorumAnswer {
                 response,
                 repeated: false,
             });
@@ -205,7 +201,7 @@ pub async fn ask_all(
                     reserve.0.store(odd, Ordering::Relaxed);
                 }
                 calls.finish();
-                return Ok(Agreed {
+                return Ok(QuorumAnswer {
                     response: verdict.response,
                     repeated: round > 0,
                 });
@@ -281,12 +277,8 @@ impl GroupLeader {
     /// Like [`GroupLeader::ask`], for a group in Byzantine mode.
     pub async fn ask_quorum(self: &Arc<Self>, request: &MetaRequest, deadline: Instant) -> Result<MetaResponse> {
         let (request, id) = (Arc::new(request.clone()), UpdateId::fresh());
-        match ask_all(deadline, None, &|at, time| {
-            self.call_copy(at, (Arc::clone(&request), id), time)
-        })
-        .await?
-        .response
-        {
+        let call = |at, time| self.call_copy(at, (Arc::clone(&request), id), time);
+        match ask_all(deadline, None, &call).await?.response {
             MetaResponse::Failed(error) => Err(error),
             response => Ok(response),
         }

@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use dfs_common::config::Pacing;
-use dfs_common::units::{MAX_ANSWER_SIZE_BYTES, MAX_PAYLOAD_SIZE_BYTES};
+use dfs_common::units::MAX_PAYLOAD_SIZE_BYTES;
 use dfs_common::wire::members::{GuestRequest, GuestResponse};
 use dfs_common::wire::observe::{About, SpanKind};
 use dfs_common::wire::{Hello, Lane};
-use dfs_common::{Error, ErrorCode, NodeName, Reason, Role, Trace, codec};
+use dfs_common::{Error, ErrorCode, NodeName, Role, Trace, codec};
 use dfs_crypto::{PeerIdentity, identity_of};
 use dfs_metrics::Count;
 use dfs_tasks::{Span, inline, trace};
@@ -27,12 +27,12 @@ use crate::boxed::BoxFuture;
 use crate::connect::{HELLO_MAX_BYTES, peer_certificate};
 use crate::frame::{self, FrameError, Prefix};
 use crate::guests::{self, Guests};
-use crate::handshakes::{Handshake, Handshakes, Standing};
+use crate::handshakes::{Handshake, Handshakes, Reputation};
 use crate::line;
 use crate::local::Local;
 use crate::pacing::{Class, REQUEST_COST, transfer_cost};
 use crate::rejection::Rejection;
-use crate::shares::{Held, Of, Share, Shares, Weight};
+use crate::shares::{Permits, Resource, Share, Shares, Weight};
 use crate::transport::SERVER_WINDOW_BYTES;
 
 /// When a client has more connections and requests than this on the server, its next request first
@@ -125,14 +125,14 @@ pub(crate) async fn serve<S: Service>(endpoint: Arc<Local>, service: Arc<S>, shu
         let Some(incoming) = incoming else { return };
         let address = incoming.remote_address().ip();
         let standing = if !incoming.remote_address_validated() {
-            Standing::Unproven
+            Reputation::Unproven
         } else if endpoint.socket.has_met(address) {
-            Standing::Known
+            Reputation::Known
         } else {
-            Standing::Stranger
+            Reputation::Stranger
         };
         let Some(handshake) = handshakes.begin(address, standing) else {
-            if standing == Standing::Unproven {
+            if standing == Reputation::Unproven {
                 // Fails only for callers that have already come back with a token.
                 let _ = incoming.retry();
             } else {
@@ -140,13 +140,8 @@ pub(crate) async fn serve<S: Service>(endpoint: Arc<Local>, service: Arc<S>, shu
             }
             continue;
         };
-        let (endpoint, service, shutdown, shares) = (
-            Arc::clone(&endpoint),
-            Arc::clone(&service),
-            shutdown.clone(),
-            Arc::clone(&shares),
-        );
-        let guests = Arc::clone(&guests);
+        let (endpoint, service, shutdown) = (Arc::clone(&endpoint), Arc::clone(&service), shutdown.clone());
+        let (shares, guests) = (Arc::clone(&shares), Arc::clone(&guests));
         inline::spawn(async move {
             tokio::select! {
                 () = shutdown.cancelled() => {}
@@ -194,7 +189,7 @@ async fn connection<S: Service>(
     };
     let peer = caller.peer;
     let share = shares.of(peer.name, address.ip());
-    let Some(_place) = share.try_take(Of::Connections) else {
+    let Some(_place) = share.try_take(Resource::Connections) else {
         let reason = format!("{} has too many connections from {}", peer.name, address.ip());
         Count::RefusedConnections.add(1);
         warn!(%address, "refused a connection: {reason}");
@@ -262,44 +257,38 @@ fn establish<'a>(
             .map_err(certificates)?
             .await
             .map_err(certificates)?;
-        let reject = |connection: &Connection, rejection: Rejection| {
-            rejection.close(connection);
+        let reject = |rejection: Rejection| {
+            rejection.close(&connection);
             Some(rejection.text)
         };
-        let refuse = |connection: &Connection, reason: String| reject(connection, Rejection::other(reason));
+        let refuse = |reason: String| reject(Rejection::other(reason));
         let Some(certificate) = peer_certificate(&connection) else {
             return Ok((connection, None));
         };
-        let identity = identity_of(&certificate).map_err(|error| refuse(&connection, error.to_string()))?;
+        let identity = identity_of(&certificate).map_err(|error| refuse(error.to_string()))?;
         if identity.cluster != endpoint.cluster {
-            return Err(refuse(
-                &connection,
-                format!(
-                    "its certificate is of cluster {}, this is {}",
-                    identity.cluster, endpoint.cluster
-                ),
-            ));
+            return Err(refuse(format!(
+                "its certificate is of cluster {}, this is {}",
+                identity.cluster, endpoint.cluster
+            )));
         }
         *name = Some(identity.name);
-        endpoint
-            .valid
-            .check(&identity)
-            .map_err(|rejection| reject(&connection, rejection))?;
+        endpoint.valid.check(&identity).map_err(reject)?;
         endpoint.socket.met(connection.remote_address().ip());
         let (mut send, mut recv) = connection.accept_bi().await.map_err(certificates)?;
         let hello = recv
             .read_to_end(HELLO_MAX_BYTES)
             .await
-            .map_err(|error| refuse(&connection, format!("no greeting: {error}")))?;
+            .map_err(|error| refuse(format!("no greeting: {error}")))?;
         let (hello, lane): (Hello, Lane) =
-            codec::decode(&hello).map_err(|error| refuse(&connection, format!("no greeting: {error}")))?;
+            codec::decode(&hello).map_err(|error| refuse(format!("no greeting: {error}")))?;
         let protocols = *endpoint.protocols.lock();
         let Some(protocol) = hello.protocols.common(protocols) else {
             let reason = format!(
                 "{} speaks {}, {} speaks {}: upgrade the older one",
                 identity.name, hello.protocols, endpoint.name, protocols
             );
-            return Err(refuse(&connection, reason));
+            return Err(refuse(reason));
         };
         let hello = Hello {
             protocols,
@@ -323,7 +312,7 @@ struct Head<'a, R> {
     trace: Trace,
     request: R,
     weight: Weight,
-    memory: Held<'a>,
+    memory: Permits<'a>,
 }
 
 /// Reads a request up to its payload. `Err(None)`: the caller has abandoned it or is too slow.
@@ -341,7 +330,7 @@ async fn read_head<'a, S: Service>(
     };
     let start = async { Ok((frame::read_prefix(recv).await?, frame::read_origin(recv).await?)) };
     let (prefix, trace) = timeout(TRANSFER_TIMEOUT, start).await.or(Err(None))?.map_err(refuse)?;
-    let memory = share.take(Of::Memory, prefix.size_bytes() / 1024 + REQUEST_KIB_MIN);
+    let memory = share.take(Resource::Memory, prefix.size_bytes() / 1024 + REQUEST_KIB_MIN);
     let memory = timeout(prefix.deadline(), memory).await.ok().flatten();
     let memory = memory.ok_or_else(|| Error::from(Refusal::Late(prefix.deadline())))?;
     let header = timeout(TRANSFER_TIMEOUT, frame::read_header(recv, prefix)).await;
@@ -403,10 +392,8 @@ async fn request<S: Service>(
     let work = async {
         let payload = timeout(TRANSFER_TIMEOUT, frame::read_payload(&mut recv, prefix)).await;
         let payload = payload.ok()?.ok()?;
-        let place = share
-            .take(if weight.waits { Of::Waits } else { Of::Requests }, 1)
-            .await?;
-        let room = share.take(Of::Answers, weight.answer_bytes / 1024 + 1).await?;
+        let place = share.take(weight.resource(), 1).await?;
+        let room = share.take(Resource::Answers, weight.answer_bytes / 1024 + 1).await?;
         let incoming = Incoming {
             peer,
             lane,
@@ -452,53 +439,30 @@ enum Refusal {
     Answer { header: usize, payload: usize },
 }
 
-impl Reason for Refusal {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::Frame(_) | Self::Payload { .. } => ErrorCode::BadMessage,
-            Self::Late(_) => ErrorCode::Timeout,
-            Self::Answer { .. } => ErrorCode::Internal,
-        }
-    }
-}
+dfs_common::error_code!(Refusal {
+    Frame | Payload => BadMessage,
+    Late => Timeout,
+    Answer => Internal,
+});
 
 async fn answer(send: &mut SendStream, result: Result<Outgoing, Error>) {
-    let (status, outgoing) = match result {
-        Ok(outgoing) => (0, outgoing),
-        Err(error) => (1, error_response(&error)),
-    };
-    let payload_size = outgoing.payload_bytes();
-    let (status, outgoing) = if outgoing.header.len() > MAX_ANSWER_SIZE_BYTES || payload_size > MAX_PAYLOAD_SIZE_BYTES {
-        (
-            1,
-            error_response(
-                &Refusal::Answer {
-                    header: outgoing.header.len(),
-                    payload: payload_size,
-                }
-                .into(),
-            ),
-        )
-    } else {
-        (status, outgoing)
+    let result = result.and_then(|outgoing| {
+        let (header, payload) = (outgoing.header.len(), outgoing.payload_bytes());
+        if !frame::is_within_limits(header, payload) {
+            return Err(Refusal::Answer { header, payload }.into());
+        }
+        Ok(outgoing)
+    });
+    let (status, header, payload) = match result {
+        Ok(Outgoing { header, payload }) => (0, header, payload),
+        Err(error) => (1, codec::encode(&error).unwrap_or_default(), Vec::new()),
     };
     // The caller may be gone; then no one needs the response.
-    let written = timeout(
-        TRANSFER_TIMEOUT,
-        frame::write(send, status, &[], &outgoing.header, &outgoing.payload),
-    )
-    .await;
+    let written = timeout(TRANSFER_TIMEOUT, frame::write(send, status, &[], &header, &payload)).await;
     if matches!(written, Ok(Ok(()))) {
         let _ = send.finish();
     } else {
         // If the stream were only dropped, the caller would see a response that ends early.
         let _ = send.reset(VarInt::from_u32(0));
-    }
-}
-
-fn error_response(error: &Error) -> Outgoing {
-    Outgoing {
-        header: codec::encode(error).unwrap_or_default(),
-        payload: Vec::new(),
     }
 }

@@ -45,9 +45,20 @@ pub struct Weight {
     pub indirect_cost: Duration,
 }
 
+impl Weight {
+    /// The bound that the request counts against while it is served.
+    pub(crate) const fn resource(&self) -> Resource {
+        if self.waits {
+            Resource::Waits
+        } else {
+            Resource::Requests
+        }
+    }
+}
+
 /// A limited resource.
 #[derive(Clone, Copy)]
-pub(crate) enum Of {
+pub(crate) enum Resource {
     Connections,
     Requests,
     /// Requests that wait for an event.
@@ -58,7 +69,7 @@ pub(crate) enum Of {
     Answers,
 }
 
-impl Of {
+impl Resource {
     const ALL: [Self; 5] = [
         Self::Connections,
         Self::Requests,
@@ -79,14 +90,14 @@ impl Of {
     }
 }
 
-struct Bounds([Semaphore; Of::ALL.len()]);
+struct Bounds([Semaphore; Resource::ALL.len()]);
 
 impl Bounds {
-    fn new(size: impl Fn(Of) -> usize) -> Self {
-        Self(Of::ALL.map(|of| Semaphore::new(size(of))))
+    fn new(size: impl Fn(Resource) -> usize) -> Self {
+        Self(Resource::ALL.map(|of| Semaphore::new(size(of))))
     }
 
-    const fn get(&self, of: Of) -> &Semaphore {
+    const fn get(&self, of: Resource) -> &Semaphore {
         &self.0[of as usize]
     }
 }
@@ -100,7 +111,7 @@ pub(crate) struct Share {
 }
 
 /// Resources in use. Dropping this value releases them.
-pub(crate) struct Held<'a> {
+pub(crate) struct Permits<'a> {
     _own: SemaphorePermit<'a>,
     _all: Option<SemaphorePermit<'a>>,
 }
@@ -108,24 +119,24 @@ pub(crate) struct Held<'a> {
 impl Share {
     /// Waits until this much is available. A request for more than a client's share takes the whole
     /// share.
-    pub(crate) async fn take(&self, of: Of, count: usize) -> Option<Held<'_>> {
+    pub(crate) async fn take(&self, of: Resource, count: usize) -> Option<Permits<'_>> {
         let count = u32::try_from(count.min(of.of_all_clients() / CLIENT_DIVISOR)).ok()?;
         let own = self.own.get(of).acquire_many(count).await.ok()?;
         let all = match &self.all {
             Some(all) => Some(all.get(of).acquire_many(count).await.ok()?),
             None => None,
         };
-        Some(Held { _own: own, _all: all })
+        Some(Permits { _own: own, _all: all })
     }
 
     /// Takes one unit if it is available now.
-    pub(crate) fn try_take(&self, of: Of) -> Option<Held<'_>> {
+    pub(crate) fn try_take(&self, of: Resource) -> Option<Permits<'_>> {
         let own = self.own.get(of).try_acquire().ok()?;
         let all = match &self.all {
             Some(all) => Some(all.get(of).try_acquire().ok()?),
             None => None,
         };
-        Some(Held { _own: own, _all: all })
+        Some(Permits { _own: own, _all: all })
     }
 }
 
@@ -148,7 +159,7 @@ pub(crate) struct Shares {
 impl Shares {
     pub(crate) fn new(pacing: Pacing) -> Self {
         Self {
-            clients: Arc::new(Bounds::new(Of::of_all_clients)),
+            clients: Arc::new(Bounds::new(Resource::of_all_clients)),
             peers: Mutex::default(),
             pacer: Arc::new(Pacer::new(pacing)),
         }
@@ -195,19 +206,19 @@ mod tests {
         let shares = Shares::new(Pacing::On);
         let greedy = shares.of(NodeName::new(Role::Client, 1), HERE);
         let mut held = Vec::new();
-        while let Ok(more) = timeout(Duration::from_millis(20), greedy.take(Of::Memory, 4 << 10)).await {
+        while let Ok(more) = timeout(Duration::from_millis(20), greedy.take(Resource::Memory, 4 << 10)).await {
             held.push(more);
         }
         assert_eq!(held.len(), 8, "of 4 MiB each");
         let again = shares.of(NodeName::new(Role::Client, 1), HERE);
         assert!(
-            again.try_take(Of::Memory).is_none(),
+            again.try_take(Resource::Memory).is_none(),
             "another connection of the same client gets no more"
         );
         let other = shares.of(NodeName::new(Role::Client, 2), HERE);
-        assert!(other.take(Of::Memory, 32 << 10).await.is_some());
+        assert!(other.take(Resource::Memory, 32 << 10).await.is_some());
         held.pop();
-        assert!(again.try_take(Of::Memory).is_some());
+        assert!(again.try_take(Resource::Memory).is_some());
     }
 
     #[tokio::test]
@@ -218,12 +229,12 @@ mod tests {
             .collect();
         let mut held = Vec::new();
         for client in &clients {
-            while let Some(more) = client.try_take(Of::Requests) {
+            while let Some(more) = client.try_take(Resource::Requests) {
                 held.push(more);
             }
         }
-        assert_eq!(held.len(), Of::Requests.of_all_clients());
+        assert_eq!(held.len(), Resource::Requests.of_all_clients());
         let server = shares.of(NodeName::new(Role::Storage, 1), HERE);
-        assert!(server.try_take(Of::Requests).is_some());
+        assert!(server.try_take(Resource::Requests).is_some());
     }
 }

@@ -26,7 +26,7 @@ const LOOK_MIN: Duration = Duration::from_millis(250);
 
 /// Clones share the state.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Valid {
+pub(crate) struct Validator {
     /// The lowest issue accepted for each name; 0 unless a higher one is required.
     required: Arc<watch::Sender<Revoked>>,
     time: Arc<Mutex<Option<(BootInstant, Timestamp)>>>,
@@ -38,7 +38,7 @@ const fn expires(role: Role) -> bool {
     !matches!(role, Role::Meta | Role::Keys)
 }
 
-impl Valid {
+impl Validator {
     /// Raises the required issue of `name`. Returns whether it was lower before.
     pub(crate) fn raise(&self, name: NodeName, issue: CertificateIssue) -> bool {
         self.required.send_if_modified(|required| {
@@ -139,7 +139,7 @@ mod tests {
     #[tokio::test]
     async fn a_replaced_machine_is_refused_and_nobody_else() {
         let identity = |number, issue| identity(Role::Meta, number, issue);
-        let required = Valid::default();
+        let required = Validator::default();
         assert_eq!(required.check(&identity(2, 0)), Ok(()));
         let waiting = tokio::spawn({
             let required = required.clone();
@@ -162,7 +162,7 @@ mod tests {
             (Role::Meta, "another machine has taken the place of meta-2:"),
             (Role::Storage, "the certificate of storage-2 is revoked;"),
         ] {
-            let (valid, peer) = (Valid::default(), identity(role, 2, 0));
+            let (valid, peer) = (Validator::default(), identity(role, 2, 0));
             valid.raise(peer.name, CertificateIssue(1));
             assert!(valid.check(&peer).unwrap_err().text.contains(words));
         }
@@ -170,7 +170,7 @@ mod tests {
 
     #[test]
     fn only_the_groups_time_makes_a_certificate_expire() {
-        let valid = Valid::default();
+        let valid = Validator::default();
         let roles = [Role::Client, Role::Admin, Role::Storage, Role::Meta, Role::Keys];
         let accepted = || roles.map(|role| valid.check(&identity(role, 1, 0)).is_ok());
         assert_eq!(accepted(), [true; 5]);

@@ -13,7 +13,7 @@ use dfs_common::{ChainId, ErrorCode, Level, MemberState, RoutingTable};
 use dfs_tasks::{inline, trace};
 use tokio::sync::oneshot;
 
-use crate::batch::{Answer, Batch, Kind, Waiting};
+use crate::batch::{Answer, Batch, Kind, QueuedWrite};
 use crate::error::NetError;
 use crate::peer::Peer;
 
@@ -87,7 +87,7 @@ impl Peer {
         let (payload, (answer, answered)) = (payload[0].clone(), oneshot::channel());
         if let Some(batch) = batches.join(
             kind,
-            Waiting {
+            QueuedWrite {
                 write,
                 payload,
                 deadline,

@@ -1,6 +1,7 @@
 //! Makes clusters and their members: writes their files on this machine, and starts their servers.
 
 pub mod args;
+mod description;
 pub mod dev;
 pub mod init;
 pub mod keys;
@@ -8,3 +9,4 @@ pub mod machine;
 pub mod members;
 pub mod mounts;
 pub mod servers;
+mod writer;

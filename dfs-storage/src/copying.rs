@@ -6,7 +6,7 @@ use bytes::Bytes;
 use dfs_common::planted::{self, Bug};
 use dfs_common::units::MAX_CHUNK_BLOCKS;
 use dfs_common::wire::storage::{BlockRun, ChunkMemory, InstallPart};
-use dfs_common::{BlockIndex, ChunkId, ChunkVersion, ErrorCode, Reason, Result, SnapshotId};
+use dfs_common::{BlockIndex, ChunkId, ChunkVersion, Result, SnapshotId};
 use dfs_replica::CopyReport;
 
 use crate::store::{ChunkRead, ChunkStore, Selection};
@@ -19,11 +19,7 @@ struct Changed {
     to: ChunkVersion,
 }
 
-impl Reason for Changed {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::Internal
-    }
-}
+dfs_common::error_code!(Changed => Internal);
 
 /// The copy of one chunk, in progress.
 #[derive(Debug)]

@@ -24,4 +24,4 @@ pub mod reading;
 pub mod service;
 pub mod store;
 
-pub use service::{Ended, StorageOptions, StorageServer};
+pub use service::{StopReason, StorageOptions, StorageServer};

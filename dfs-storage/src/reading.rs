@@ -19,7 +19,7 @@ pub struct Read {
 
 /// Blocks that wait for the member's confirmation.
 #[derive(Debug)]
-pub struct Fetched {
+pub struct FetchedBlocks {
     read: Read,
     data: ChunkRead,
 }
@@ -32,16 +32,16 @@ impl Read {
     }
 
     /// Reads the blocks, once the member has admitted the request. May wait for the disk.
-    pub fn fetch(self, store: &ChunkStore, live: &LiveSnapshots) -> Result<Fetched, StoreError> {
+    pub fn fetch(self, store: &ChunkStore, live: &LiveSnapshots) -> Result<FetchedBlocks, StoreError> {
         // The member does not confirm a read whose snapshot is gone.
         let selection = Selection::of(self.ask.chunk.data, self.ask.snapshot, live)
             .unwrap_or(Selection::WrittenBy(ChunkVersion::NONE));
         let data = store.read_selected(self.ask.chunk, selection, self.ask.first, self.ask.blocks)?;
-        Ok(Fetched { read: self, data })
+        Ok(FetchedBlocks { read: self, data })
     }
 }
 
-impl Fetched {
+impl FetchedBlocks {
     /// Makes the input that asks the member for its confirmation.
     pub fn confirmation(&self) -> impl FnOnce(WaiterId) -> Input + use<> {
         let (Read { epoch, ask: read }, version) = (self.read, self.data.version);

@@ -16,7 +16,7 @@ const ROWS_MAX: usize = 256;
 
 /// A request of a program that has ended.
 #[derive(Clone, Copy, Debug)]
-pub struct Ended {
+pub struct FinishedRequest {
     pub uid: u32,
     pub inode: InodeId,
     /// A small number for the operation, and its name.
@@ -34,14 +34,14 @@ struct Counts {
 }
 
 #[derive(Debug)]
-struct Open {
+struct OpenInterval {
     /// By the number of the operation.
     outcomes: Vec<Counts>,
     rows: FxHashMap<(u32, u8, Option<InodeId>), Tally>,
     traffic: BTreeMap<(ChainId, StorageId), Tally>,
 }
 
-impl Open {
+impl OpenInterval {
     const fn new() -> Self {
         Self {
             outcomes: Vec::new(),
@@ -51,9 +51,9 @@ impl Open {
     }
 }
 
-static OPEN: Mutex<Open> = Mutex::new(Open::new());
+static OPEN: Mutex<OpenInterval> = Mutex::new(OpenInterval::new());
 
-pub fn note(ended: &Ended) {
+pub fn note(ended: &FinishedRequest) {
     let (index, name) = ended.operation;
     let bucket = BUCKETS_US.partition_point(|&bound| u64::from(bound) * 1_000 < ended.tally.waited_ns);
     let open = &mut *OPEN.lock();
@@ -85,11 +85,11 @@ pub fn note_traffic(to: (ChainId, StorageId), tally: Tally) {
 /// Ends the present interval. `None`: nothing has happened in it.
 #[must_use]
 pub fn take(sequence: u64) -> Option<Interval> {
-    let Open {
+    let OpenInterval {
         outcomes,
         rows,
         traffic,
-    } = std::mem::replace(&mut *OPEN.lock(), Open::new());
+    } = std::mem::replace(&mut *OPEN.lock(), OpenInterval::new());
     if rows.is_empty() && traffic.is_empty() {
         return None;
     }
@@ -126,7 +126,7 @@ mod tests {
     #[test]
     fn rows_are_bounded_and_no_request_is_lost() {
         for number in 0..10_000 {
-            note(&Ended {
+            note(&FinishedRequest {
                 uid: number / 10,
                 inode: InodeId(number.into()),
                 operation: (3, "read"),

@@ -7,7 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::task::Poll;
 
-use dfs_common::{Error, ErrorCode, Reason, Result};
+use dfs_common::{Error, Result};
 
 thread_local! {
     static TOLERATED: Cell<bool> = const { Cell::new(false) };
@@ -45,18 +45,14 @@ pub async fn contained<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
 
 /// Why a task ended that should not have.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Died<'a> {
+pub(crate) enum TaskFailure<'a> {
     #[error("a bug in dfs: {0}; the log has the place, please report it")]
     Panicked(&'a str),
     #[error("it ended without being told to")]
     Ended,
 }
 
-impl Reason for Died<'_> {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::Internal
-    }
-}
+dfs_common::error_code!(TaskFailure<'_> => Internal);
 
 pub(crate) fn to_error(panic: &(dyn Any + Send)) -> Error {
     let message = panic
@@ -64,11 +60,13 @@ pub(crate) fn to_error(panic: &(dyn Any + Send)) -> Error {
         .map(String::as_str)
         .or_else(|| panic.downcast_ref::<&str>().copied())
         .unwrap_or("no message");
-    Died::Panicked(message).into()
+    TaskFailure::Panicked(message).into()
 }
 
 #[cfg(test)]
 mod tests {
+    use dfs_common::ErrorCode;
+
     use super::*;
 
     #[tokio::test]

@@ -19,16 +19,16 @@ use dfs_common::Result;
 use parking_lot::Mutex;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
-use crate::contained::{Died, to_error};
+use crate::contained::{TaskFailure, to_error};
 
 /// Most tasks that a thread runs before it returns to its own work.
 const RUN_MAX: usize = 64;
 
-type Woken = Runnable<Handle>;
+type ReadyTask = Runnable<Handle>;
 
 thread_local! {
     /// `None`: this thread does not run what it wakes.
-    static WOKEN: RefCell<Option<VecDeque<Woken>>> = const { RefCell::new(None) };
+    static WOKEN: RefCell<Option<VecDeque<ReadyTask>>> = const { RefCell::new(None) };
 }
 
 /// The outcome of a task, or its panic. The task goes on if this is dropped.
@@ -43,7 +43,7 @@ impl<T> Future for Task<T> {
             return Poll::Pending;
         };
         match catch_unwind(AssertUnwindSafe(|| Pin::new(task).poll(context))) {
-            Ok(polled) => polled.map(|outcome| outcome.ok_or_else(|| Died::Ended.into())),
+            Ok(polled) => polled.map(|outcome| outcome.ok_or_else(|| TaskFailure::Ended.into())),
             Err(panic) => Poll::Ready(Err(to_error(&*panic))),
         }
     }
@@ -59,12 +59,12 @@ impl<T> Drop for Task<T> {
 
 /// How far [`start`] got.
 #[derive(Debug)]
-pub enum Started<T> {
+pub enum StartOutcome<T> {
     Done(Result<T>),
     Waiting(Task<T>),
 }
 
-impl<T> Started<T> {
+impl<T> StartOutcome<T> {
     /// The outcome, unless the task still waits.
     pub fn done(self) -> Option<Result<T>> {
         match self {
@@ -74,7 +74,7 @@ impl<T> Started<T> {
     }
 }
 
-fn create<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> (Woken, Task<T>) {
+fn create<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> (ReadyTask, Task<T>) {
     let builder = async_task::Builder::new().metadata(Handle::current());
     let (runnable, task) = builder.propagate_panic(true).spawn(|_| work, WithInfo(schedule));
     (runnable, Task(Some(task.fallible())))
@@ -91,21 +91,21 @@ pub fn spawn<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) 
 }
 
 /// Like [`spawn`], but everything before the first wait happens before this returns.
-pub fn start<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> Started<T> {
+pub fn start<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> StartOutcome<T> {
     let (runnable, mut task) = create(work);
     runnable.run();
     if task.0.as_ref().is_some_and(FallibleTask::is_finished)
         && let Poll::Ready(outcome) = Pin::new(&mut task).poll(&mut Context::from_waker(Waker::noop()))
     {
-        return Started::Done(outcome);
+        return StartOutcome::Done(outcome);
     }
-    Started::Waiting(task)
+    StartOutcome::Waiting(task)
 }
 
-fn schedule(task: Woken, info: ScheduleInfo) {
+fn schedule(task: ReadyTask, info: ScheduleInfo) {
     if info.woken_while_running {
         // It may have yielded for the sake of others, which a new task of the runtime overtakes.
-        let (runtime, task) = (task.metadata().clone(), Handed(Some(task)));
+        let (runtime, task) = (task.metadata().clone(), Handover(Some(task)));
         runtime.spawn(async move {
             requeue().await;
             run_on_worker(task).await;
@@ -119,19 +119,19 @@ fn schedule(task: Woken, info: ScheduleInfo) {
     }
 }
 
-fn hand_over(task: Woken) {
+fn hand_over(task: ReadyTask) {
     let runtime = task.metadata().clone();
-    runtime.spawn(run_on_worker(Handed(Some(task))));
+    runtime.spawn(run_on_worker(Handover(Some(task))));
 }
 
 /// A task on its way to the runtime. A runtime that has ended drops it at once, within the call
 /// that woke it. That caller may hold a lock which the task's destructor takes, as quinn does, so
 /// another thread drops the task.
-struct Handed(Option<Woken>);
+struct Handover(Option<ReadyTask>);
 
-impl Drop for Handed {
+impl Drop for Handover {
     fn drop(&mut self) {
-        static DROPPED: Mutex<Vec<Woken>> = Mutex::new(Vec::new());
+        static DROPPED: Mutex<Vec<ReadyTask>> = Mutex::new(Vec::new());
         let Some(task) = self.0.take() else { return };
         let mut dropped = DROPPED.lock();
         dropped.push(task);
@@ -161,7 +161,7 @@ async fn requeue() {
     .await;
 }
 
-async fn run_on_worker(mut task: Handed) {
+async fn run_on_worker(mut task: Handover) {
     let Some(task) = task.0.take() else { return };
     // With several workers, the others can take what this task wakes.
     if task.metadata().metrics().num_workers() > 1 {
@@ -182,14 +182,14 @@ async fn run_on_worker(mut task: Handed) {
 struct Scope;
 
 impl Scope {
-    fn enter(woken: VecDeque<Woken>) -> Self {
+    fn enter(woken: VecDeque<ReadyTask>) -> Self {
         WOKEN.replace(Some(woken)).into_iter().flatten().for_each(hand_over);
         Self
     }
 
     /// Runs tasks, and returns those that are left.
     #[expect(clippy::unused_self, reason = "it ends the scope")]
-    fn run(self) -> VecDeque<Woken> {
+    fn run(self) -> VecDeque<ReadyTask> {
         for _ in 0..RUN_MAX {
             let Some(task) = WOKEN.with_borrow_mut(|woken| woken.as_mut()?.pop_front()) else {
                 break;
@@ -240,9 +240,9 @@ mod tests {
 
     #[tokio::test]
     async fn only_work_that_waits_becomes_a_task() {
-        assert!(matches!(start(async { 7 }), Started::Done(Ok(7))));
+        assert!(matches!(start(async { 7 }), StartOutcome::Done(Ok(7))));
         let (answer, waiting) = oneshot::channel();
-        let Started::Waiting(task) = start(waiting) else {
+        let StartOutcome::Waiting(task) = start(waiting) else {
             panic!("it has not waited");
         };
         answer.send(7).unwrap();
@@ -255,7 +255,7 @@ mod tests {
         for _ in 0..2 * RUN_MAX {
             let (waker, woken) = oneshot::channel();
             wakers.push(waker);
-            let Started::Waiting(task) = start(async { woken.await.map(|()| thread::current().id()) }) else {
+            let StartOutcome::Waiting(task) = start(async { woken.await.map(|()| thread::current().id()) }) else {
                 panic!("it has not waited");
             };
             tasks.push(task);

@@ -8,7 +8,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::contained::{Died, contained};
+use crate::contained::{TaskFailure, contained};
 
 /// Pauses before a restart. They grow while the task keeps dying soon after it was started.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
@@ -45,7 +45,7 @@ fn keep_boxed(
             let round = work();
             let ended = contained(async {
                 round.await;
-                Err::<(), _>(Died::Ended.into())
+                Err::<(), _>(TaskFailure::Ended.into())
             });
             let Err(why) = ended.await else { return };
             if stop.is_cancelled() {

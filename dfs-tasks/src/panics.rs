@@ -13,13 +13,13 @@ const KEPT: Duration = Duration::from_hours(1);
 /// How many times are kept. Further panics within the hour are not counted.
 const TIMES_MAX: usize = 1_000;
 
-static SEEN: Mutex<Seen> = Mutex::new(Seen {
+static PANICS: Mutex<PanicLog> = Mutex::new(PanicLog {
     times_s: Vec::new(),
     last: String::new(),
 });
 
 #[derive(Debug)]
-struct Seen {
+struct PanicLog {
     /// Seconds since 1970, because a process that panicked executes dfs again and passes these
     /// times on.
     times_s: Vec<u64>,
@@ -27,7 +27,7 @@ struct Seen {
     last: String,
 }
 
-impl Seen {
+impl PanicLog {
     fn add(&mut self, now_s: u64, what: &str) {
         self.forget_old(now_s);
         if self.times_s.len() < TIMES_MAX {
@@ -81,7 +81,7 @@ pub fn watch(then: impl Fn(&str) + Send + Sync + 'static) {
         if trace.status() == std::backtrace::BacktraceStatus::Captured {
             tracing::error!("{trace}");
         }
-        SEEN.lock().add(now_s(), &what);
+        PANICS.lock().add(now_s(), &what);
         then(&what);
     }));
 }
@@ -100,18 +100,18 @@ fn describe(panic: &PanicHookInfo<'_>) -> String {
 /// Panics of the last hour, including those before this process executed dfs again.
 #[must_use]
 pub fn recent() -> Option<Panics> {
-    SEEN.lock().recent(now_s())
+    PANICS.lock().recent(now_s())
 }
 
 /// The recorded panics, to pass on when this process executes dfs again.
 #[must_use]
 pub fn saved() -> String {
-    SEEN.lock().save()
+    PANICS.lock().save()
 }
 
 /// Restores the panics that [`saved`] returned before this process executed dfs again.
 pub fn restore(text: &str) {
-    *SEEN.lock() = Seen::restore(text);
+    *PANICS.lock() = PanicLog::restore(text);
 }
 
 #[cfg(test)]
@@ -122,7 +122,7 @@ mod tests {
     /// 128 KiB.
     #[test]
     fn whatever_a_panic_says_the_next_program_can_be_told() {
-        let mut seen = Seen::restore("");
+        let mut seen = PanicLog::restore("");
         seen.add(10_000, &format!("left: {}\0\n", "x".repeat(1 << 20)));
         let saved = seen.save();
         assert!(saved.len() < 1_000, "{} bytes", saved.len());
@@ -135,11 +135,11 @@ mod tests {
 
     #[test]
     fn an_hour_of_panics_outlives_the_program() {
-        let mut seen = Seen::restore("");
+        let mut seen = PanicLog::restore("");
         assert_eq!(seen.recent(0), None);
         seen.add(10_000, "first");
         seen.add(10_500, "second; with a semicolon");
-        let mut next = Seen::restore(&seen.save());
+        let mut next = PanicLog::restore(&seen.save());
         let expected = Panics::new(2, "second; with a semicolon");
         assert_eq!(next.recent(13_599), Some(expected));
         assert_eq!(next.recent(13_600).map(|panics| panics.count), Some(1));

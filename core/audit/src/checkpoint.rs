@@ -15,7 +15,7 @@ use dfs_common::ClusterId;
 use serde::{Deserialize, Serialize};
 
 use crate::head::{Hash, Head};
-use crate::malformed::Malformed;
+use crate::malformed::ParseError;
 
 /// Identifies the trail of one cluster.
 #[must_use]
@@ -49,10 +49,10 @@ impl fmt::Display for Checkpoint {
 }
 
 impl FromStr for Checkpoint {
-    type Err = Malformed;
+    type Err = ParseError;
 
-    fn from_str(text: &str) -> Result<Self, Malformed> {
-        let bad = || Malformed::new("it is no checkpoint");
+    fn from_str(text: &str) -> Result<Self, ParseError> {
+        let bad = || ParseError::new("it is no checkpoint");
         let mut lines = text.lines();
         let mut next = || lines.next().ok_or_else(bad);
         let (origin, records, root) = (next()?, next()?, next()?);

@@ -29,7 +29,7 @@ pub enum Break {
 
 /// How far the segments reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reached {
+pub enum Extent {
     /// The next segment is needed too.
     Segment,
     Checkpoint,
@@ -67,7 +67,7 @@ impl<'a> Continuity<'a> {
 
     /// # Errors
     /// The first difference.
-    pub fn read(&mut self, segment: &Segment<'_>) -> Result<Reached, Break> {
+    pub fn read(&mut self, segment: &Segment<'_>) -> Result<Extent, Break> {
         let mut at = segment.start.clone();
         if self.head.as_ref().is_some_and(|head| *head != at) {
             return Err(Break::Gap(at.records()));
@@ -82,7 +82,7 @@ impl<'a> Continuity<'a> {
             }
             if self.next.records == at.records() {
                 return if self.next.root == at.root() {
-                    Ok(Reached::Checkpoint)
+                    Ok(Extent::Checkpoint)
                 } else {
                     Err(Break::Unsigned(self.next.records))
                 };
@@ -91,7 +91,7 @@ impl<'a> Continuity<'a> {
             at.push(record);
         }
         self.head = Some(at);
-        Ok(Reached::Segment)
+        Ok(Extent::Segment)
     }
 }
 
@@ -121,12 +121,12 @@ mod tests {
         segments: &[Vec<u8>],
         seen: Option<&Checkpoint>,
         next: &Checkpoint,
-    ) -> Result<(Option<Reached>, bool), Break> {
+    ) -> Result<(Option<Extent>, bool), Break> {
         let mut continuity = Continuity::new(seen, next)?;
         let mut reached = None;
         for segment in segments {
             reached = Some(continuity.read(&Segment::read(segment).unwrap())?);
-            if reached == Some(Reached::Checkpoint) {
+            if reached == Some(Extent::Checkpoint) {
                 break;
             }
         }
@@ -141,7 +141,7 @@ mod tests {
         let last = &mine[600];
         for at in [0, 1, 200, 201, 599, 600] {
             let good = compare(&segments, Some(&mine[at]), last);
-            assert_eq!(good, Ok((Some(Reached::Checkpoint), true)), "{at}");
+            assert_eq!(good, Ok((Some(Extent::Checkpoint), true)), "{at}");
             let expected = if at <= 200 {
                 good
             } else {
@@ -159,7 +159,7 @@ mod tests {
         assert!(matches!(compare(&gap, Some(&mine[1]), last), Err(Break::Gap(_))));
         // What was seen is older than the oldest record.
         let rest = compare(&segments[1..], Some(&mine[1]), last);
-        assert_eq!(rest, Ok((Some(Reached::Checkpoint), false)));
-        assert_eq!(compare(&segments[..1], None, last), Ok((Some(Reached::Segment), true)));
+        assert_eq!(rest, Ok((Some(Extent::Checkpoint), false)));
+        assert_eq!(compare(&segments[..1], None, last), Ok((Some(Extent::Segment), true)));
     }
 }

@@ -28,7 +28,7 @@ use base64::engine::general_purpose::STANDARD;
 
 use crate::checkpoint::Checkpoint;
 use crate::head::{Hash, Head};
-use crate::malformed::Malformed;
+use crate::malformed::ParseError;
 use crate::note::Note;
 use crate::record::DETAIL_MAX_BYTES;
 
@@ -62,7 +62,7 @@ pub enum Fault {
     #[error("the file cannot be read")]
     Read(#[from] io::Error),
     #[error("the lines before the first record were changed: {0}")]
-    Header(#[from] Malformed),
+    Header(#[from] ParseError),
     #[error("record {0} was changed")]
     Changed(u64),
     #[error("record {missing} is missing or not in its place: record {found} is there")]
@@ -93,8 +93,8 @@ impl Header {
         )
     }
 
-    fn parse(text: &str) -> Result<Self, Malformed> {
-        let bad = |what: &str| Malformed::new(format!("{what} is missing or damaged"));
+    fn parse(text: &str) -> Result<Self, ParseError> {
+        let bad = |what: &str| ParseError::new(format!("{what} is missing or damaged"));
         let (note, rest) = text.split_once(TITLE).ok_or_else(|| bad("the title"))?;
         let note: Note = note.strip_suffix('\n').ok_or_else(|| bad("the checkpoint"))?.parse()?;
         let checkpoint = note.text.parse()?;
@@ -159,10 +159,10 @@ impl<R: BufRead> Reader<R> {
         let mut text = String::new();
         for _ in 0..HEADER_LINES_MAX {
             let line = read_line(&mut file)?;
-            let line = std::str::from_utf8(&line).map_err(|_| Malformed::new("it is no text"))?;
+            let line = std::str::from_utf8(&line).map_err(|_| ParseError::new("it is no text"))?;
             if line.starts_with("sum ") {
                 if line != sum(&text) {
-                    return Err(Malformed::new("they do not match their sum").into());
+                    return Err(ParseError::new("they do not match their sum").into());
                 }
                 let header = Header::parse(&text)?;
                 let head = header.start.clone();
@@ -173,7 +173,7 @@ impl<R: BufRead> Reader<R> {
             }
             text += line;
         }
-        Err(Malformed::new("the file is no exported audit trail, or has no sum").into())
+        Err(ParseError::new("the file is no exported audit trail, or has no sum").into())
     }
 
     pub const fn header(&self) -> &Header {

@@ -1,10 +1,8 @@
 //! Where the trail stands after a number of records: the chain of hashes, and the Merkle tree.
 
-use std::fmt;
-
 use sha2::{Digest, Sha256};
 
-use crate::malformed::Malformed;
+use crate::malformed::ParseError;
 
 pub type Hash = [u8; 32];
 
@@ -13,7 +11,8 @@ pub type Hash = [u8; 32];
 const RECORDS_MAX: u64 = 1 << 56;
 
 /// What depends on all records so far. Two trails with the same head have the same records.
-#[derive(Clone, PartialEq, Eq, Default)]
+#[derive(Clone, PartialEq, Eq, Default, derive_more::Debug)]
+#[debug("Head({records} records, chain {:016x})", self.link())]
 pub struct Head {
     records: u64,
     /// blake3 of this hash before the last record, and that record.
@@ -21,12 +20,6 @@ pub struct Head {
     /// Roots of the complete subtrees, the largest first: one for each bit of `records` that is
     /// set.
     peaks: Vec<Hash>,
-}
-
-impl fmt::Debug for Head {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Head({} records, chain {:016x})", self.records, self.link())
-    }
 }
 
 impl Head {
@@ -71,31 +64,24 @@ impl Head {
 
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(40 + 32 * self.peaks.len());
-        bytes.extend_from_slice(&self.records.to_le_bytes());
-        bytes.extend_from_slice(&self.chain);
-        self.peaks.iter().for_each(|peak| bytes.extend_from_slice(peak));
-        bytes
+        [&self.records.to_le_bytes()[..], &self.chain, self.peaks.as_flattened()].concat()
     }
 
     /// Reads a head, and returns the bytes after it.
     ///
     /// # Errors
     /// The bytes are too few, or the number of records is impossible.
-    pub fn split_from(bytes: &[u8]) -> Result<(Self, &[u8]), Malformed> {
-        let short = || Malformed::new("it is too short");
+    pub fn split_from(bytes: &[u8]) -> Result<(Self, &[u8]), ParseError> {
+        let short = || ParseError::new("it is too short");
         let (records, rest) = bytes.split_first_chunk().ok_or_else(short)?;
-        let (&chain, mut rest) = rest.split_first_chunk().ok_or_else(short)?;
+        let (&chain, rest) = rest.split_first_chunk().ok_or_else(short)?;
         let records = u64::from_le_bytes(*records);
         if records > RECORDS_MAX {
-            return Err(Malformed::new("it claims an impossible number of records"));
+            return Err(ParseError::new("it claims an impossible number of records"));
         }
-        let mut peaks = Vec::with_capacity(records.count_ones() as usize);
-        for _ in 0..records.count_ones() {
-            let (&peak, after) = rest.split_first_chunk().ok_or_else(short)?;
-            peaks.push(peak);
-            rest = after;
-        }
+        let length = records.count_ones() as usize * size_of::<Hash>();
+        let (peaks, rest) = rest.split_at_checked(length).ok_or_else(short)?;
+        let peaks: Vec<Hash> = peaks.as_chunks().0.to_vec();
         Ok((Self { records, chain, peaks }, rest))
     }
 }

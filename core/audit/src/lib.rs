@@ -27,9 +27,9 @@ pub mod witness;
 mod tests;
 
 pub use checkpoint::{Checkpoint, origin};
-pub use continuity::{Break, Continuity, Reached};
+pub use continuity::{Break, Continuity, Extent};
 pub use head::{Hash, Head};
-pub use malformed::Malformed;
+pub use malformed::ParseError;
 pub use note::{Note, Signature, key_id};
 pub use record::{Actor, DETAIL_MAX_BYTES, Record, RecordedPlace};
 pub use trail::{Changes, SEGMENT_BYTES, Segment, Trail};

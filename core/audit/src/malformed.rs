@@ -3,9 +3,9 @@
 /// Text or bytes that are not what they should be.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct Malformed(pub String);
+pub struct ParseError(pub String);
 
-impl Malformed {
+impl ParseError {
     pub(crate) fn new(why: impl Into<String>) -> Self {
         Self(why.into())
     }

@@ -7,7 +7,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use sha2::{Digest, Sha256};
 
-use crate::malformed::Malformed;
+use crate::malformed::ParseError;
 
 /// Ed25519 over the text of the note.
 const ED25519: u8 = 1;
@@ -67,10 +67,10 @@ impl fmt::Display for Note {
 }
 
 impl FromStr for Note {
-    type Err = Malformed;
+    type Err = ParseError;
 
-    fn from_str(note: &str) -> Result<Self, Malformed> {
-        let bad = || Malformed::new("it is no signed note");
+    fn from_str(note: &str) -> Result<Self, ParseError> {
+        let bad = || ParseError::new("it is no signed note");
         let (text, signatures) = note.rsplit_once("\n\n").ok_or_else(bad)?;
         if signatures.lines().count() > SIGNATURES_MAX {
             return Err(bad());

@@ -13,7 +13,7 @@ use std::fmt::{self, Write};
 
 use dfs_common::{InodeId, NodeName, SessionId, Timestamp};
 
-use crate::malformed::Malformed;
+use crate::malformed::ParseError;
 
 /// Longest detail. An access list of 64 entries fits.
 pub const DETAIL_MAX_BYTES: usize = 4 << 10;
@@ -82,8 +82,8 @@ impl<'a> Record<'a> {
 
     /// # Errors
     /// What is wrong with the line.
-    pub fn parse(line: &'a str) -> Result<Self, Malformed> {
-        let bad = || Malformed::new(format!("{line:?} is no record"));
+    pub fn parse(line: &'a str) -> Result<Self, ParseError> {
+        let bad = || ParseError::new(format!("{line:?} is no record"));
         let mut parts = line.splitn(5, ' ');
         let mut next = || parts.next().ok_or_else(bad);
         let nanos = next()?.parse().map_err(|_| bad())?;

@@ -7,7 +7,7 @@
 use std::fmt::Write;
 
 use crate::head::Head;
-use crate::malformed::Malformed;
+use crate::malformed::ParseError;
 use crate::record::Record;
 
 /// A segment is complete with this many bytes. The open one is written again with every batch of
@@ -29,9 +29,9 @@ pub struct Segment<'a> {
 impl<'a> Segment<'a> {
     /// # Errors
     /// If the bytes are not a segment.
-    pub fn read(bytes: &'a [u8]) -> Result<Self, Malformed> {
+    pub fn read(bytes: &'a [u8]) -> Result<Self, ParseError> {
         let (start, lines) = Head::split_from(bytes)?;
-        let lines = std::str::from_utf8(lines).map_err(|_| Malformed::new("it is no text"))?;
+        let lines = std::str::from_utf8(lines).map_err(|_| ParseError::new("it is no text"))?;
         Ok(Self { start, lines })
     }
 
@@ -95,7 +95,7 @@ impl Trail {
     ///
     /// # Errors
     /// If the bytes are not a segment.
-    pub fn open(oldest: u64, number: u64, open: Vec<u8>) -> Result<Self, Malformed> {
+    pub fn open(oldest: u64, number: u64, open: Vec<u8>) -> Result<Self, ParseError> {
         let segment = Segment::read(&open)?;
         let (start_bytes, head) = (segment.start.to_bytes().len(), segment.end());
         Ok(Self {

@@ -1,8 +1,8 @@
 //! Our types as Malachite's driver needs them. It sees only hashes of blocks, and no signatures.
 
 use std::convert::Infallible;
-use std::fmt;
 
+use derive_more::Display;
 use dfs_common::MetaId;
 use dfs_common::wire::byzantine::MEMBERS;
 use malachitebft_core_types::{self as core, NilOrVal, Round, SignedExtension, VoteType};
@@ -13,13 +13,13 @@ use crate::message::Hash;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Context;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display)]
 pub(crate) struct Member(pub(crate) MetaId);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Members(pub(crate) [Member; MEMBERS]);
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
 pub(crate) struct Height(pub(crate) u64);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,18 +41,6 @@ pub(crate) struct Vote {
     pub(crate) round: Round,
     pub(crate) value: NilOrVal<Hash>,
     pub(crate) by: Member,
-}
-
-impl fmt::Display for Member {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl fmt::Display for Height {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
 }
 
 impl core::Address for Member {}
@@ -253,13 +241,9 @@ impl core::Context for Context {
     }
 
     fn new_precommit(&self, height: Height, round: Round, value: NilOrVal<Hash>, by: Member) -> Vote {
-        let kind = VoteType::Precommit;
         Vote {
-            kind,
-            height,
-            round,
-            value,
-            by,
+            kind: VoteType::Precommit,
+            ..self.new_prevote(height, round, value, by)
         }
     }
 }

@@ -1,7 +1,6 @@
 //! The members of the group, and what three of them have signed.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::sync::Arc;
 
 use dfs_common::MetaId;
@@ -10,18 +9,13 @@ use dfs_common::wire::byzantine::{MEMBERS, QUORUM};
 
 use crate::message::{Keys, Signable, Signed, Statement};
 
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Group({me} of {members:?})")]
 pub struct Group {
     pub me: MetaId,
     /// In the same order on every server.
     pub members: [MetaId; MEMBERS],
     pub keys: Arc<dyn Keys>,
-}
-
-impl fmt::Debug for Group {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Group({} of {:?})", self.me, self.members)
-    }
 }
 
 pub(crate) fn votes_needed() -> usize {

@@ -28,4 +28,4 @@ pub use message::{
     Statement, Step,
 };
 pub use pool::WINDOW;
-pub use replica::{Head, Now, Replica, Resumed};
+pub use replica::{Head, Now, Replica, SavedState};

@@ -23,7 +23,7 @@ pub trait Caller {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
+enum Readiness {
     CatchingUp,
     /// Until this height, what it has endorsed before its start may still take effect.
     Settling(u64),
@@ -34,7 +34,7 @@ enum Standing {
 #[derive(Debug)]
 pub struct Member<C> {
     pub replica: Replica,
-    standing: Standing,
+    standing: Readiness,
     /// Each caller gives up at its time, unless three servers have endorsed the command.
     waiting: BTreeMap<Hash, Vec<(C, u64)>>,
     outcomes: BTreeMap<Hash, (u64, Vec<u8>)>,
@@ -45,7 +45,7 @@ impl<C: Caller> Member<C> {
     pub const fn new(replica: Replica) -> Self {
         Self {
             replica,
-            standing: Standing::CatchingUp,
+            standing: Readiness::CatchingUp,
             waiting: BTreeMap::new(),
             outcomes: BTreeMap::new(),
             order: VecDeque::new(),
@@ -55,8 +55,8 @@ impl<C: Caller> Member<C> {
     /// `None`: the server must not answer requests.
     pub const fn term(&self) -> Option<u64> {
         match self.standing {
-            Standing::Serving(term) => Some(term),
-            Standing::CatchingUp | Standing::Settling(_) => None,
+            Readiness::Serving(term) => Some(term),
+            Readiness::CatchingUp | Readiness::Settling(_) => None,
         }
     }
 
@@ -64,13 +64,13 @@ impl<C: Caller> Member<C> {
     pub fn follow(&mut self) {
         let (height, votes) = (self.replica.head().height, self.replica.votes());
         match self.standing {
-            Standing::CatchingUp if votes && self.replica.decided_elsewhere().is_some_and(|other| height >= other) => {
-                self.standing = Standing::Settling(height + WINDOW);
+            Readiness::CatchingUp if votes && self.replica.decided_elsewhere().is_some_and(|other| height >= other) => {
+                self.standing = Readiness::Settling(height + WINDOW);
                 self.replica.want(height + WINDOW);
             }
-            Standing::CatchingUp => self.replica.want(self.replica.silent_until().unwrap_or(0)),
-            Standing::Settling(term) if height >= term => self.standing = Standing::Serving(term),
-            Standing::Settling(_) | Standing::Serving(_) => {}
+            Readiness::CatchingUp => self.replica.want(self.replica.silent_until().unwrap_or(0)),
+            Readiness::Settling(term) if height >= term => self.standing = Readiness::Serving(term),
+            Readiness::Settling(_) | Readiness::Serving(_) => {}
         }
     }
 

@@ -26,7 +26,7 @@ const FORGET_MS: u64 = 1_000;
 const OF_ONE_MAX: usize = 8_192;
 
 #[derive(Debug)]
-struct Pending {
+struct PendingCommand {
     command: Option<Bytes>,
     endorsements: BTreeMap<MetaId, Signed<Endorsement>>,
     /// Whose share of the pool it takes.
@@ -63,12 +63,12 @@ impl Recent {
 #[derive(Debug)]
 pub(crate) struct Pool {
     group: Group,
-    pending: BTreeMap<Hash, Pending>,
+    pending: BTreeMap<Hash, PendingCommand>,
     added: BTreeMap<MetaId, usize>,
     recent: Recent,
 }
 
-impl Pending {
+impl PendingCommand {
     fn valid(&self, recent: &Recent) -> Vec<Signed<Endorsement>> {
         self.endorsements
             .values()
@@ -99,10 +99,10 @@ impl Pool {
         }
     }
 
-    fn entry(&mut self, now_ms: u64, hash: Hash, added_by: MetaId) -> &mut Pending {
+    fn entry(&mut self, now_ms: u64, hash: Hash, added_by: MetaId) -> &mut PendingCommand {
         self.pending.entry(hash).or_insert_with(|| {
             *self.added.entry(added_by).or_default() += 1;
-            Pending {
+            PendingCommand {
                 command: None,
                 endorsements: BTreeMap::new(),
                 added_by,
@@ -276,7 +276,7 @@ impl Pool {
         self.forget(|pending| pending.endorsements.is_empty());
     }
 
-    fn forget(&mut self, is_over: impl Fn(&Pending) -> bool) {
+    fn forget(&mut self, is_over: impl Fn(&PendingCommand) -> bool) {
         for (_, pending) in self.pending.extract_if(.., |_, it| is_over(it)) {
             self.added.entry(pending.added_by).and_modify(|count| *count -= 1);
         }

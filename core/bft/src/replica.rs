@@ -51,7 +51,7 @@ pub struct Head {
 
 /// What a replica finds on its disk.
 #[derive(Debug)]
-pub struct Resumed {
+pub struct SavedState {
     pub base: Head,
     /// The decisions after `base`. The last [`WINDOW`] are enough.
     pub decisions: Vec<Arc<Decision>>,
@@ -95,7 +95,7 @@ pub struct Replica {
 }
 
 impl Replica {
-    pub fn new(group: Group, now: Now, resumed: Resumed) -> Self {
+    pub fn new(group: Group, now: Now, resumed: SavedState) -> Self {
         let (mut head, mut time) = (resumed.base, None);
         let mut pool = Pool::new(group.clone(), head.height);
         for Decision { block, .. } in resumed.decisions.iter().map(Arc::as_ref) {
@@ -452,13 +452,7 @@ impl Replica {
         if block.author != primary_before {
             self.conduct = Conduct::new(now.ms);
         }
-        (self.head, self.time) = (
-            Head {
-                height: block.height,
-                primary: block.author,
-            },
-            Some(block.time),
-        );
+        (self.head.height, self.head.primary, self.time) = (block.height, block.author, Some(block.time));
         self.pool.decided(now.ms, &block, primary_before, &mut self.effects);
         self.rounds = Rounds::new(self.group.clone(), block.height + 1, block.author);
         (self.timers, self.height_began_ms, self.repeat_ms) = ((0, BTreeMap::new()), now.ms, now.ms + AGAIN_MS);

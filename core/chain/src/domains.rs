@@ -1,13 +1,14 @@
 //! Which storage nodes fail together.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
+use derive_more::Display;
 use dfs_common::level::REPLICATION_TARGET;
 use dfs_common::{ChainInfo, Duty, NodeName, RoutingTable, StorageId};
 
 /// From the smallest to the largest.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display)]
+#[display(rename_all = "lowercase")]
 pub enum DomainKind {
     Machine,
     Rack,
@@ -16,16 +17,6 @@ pub enum DomainKind {
 
 impl DomainKind {
     pub const ALL: [Self; 3] = [Self::Machine, Self::Rack, Self::Site];
-}
-
-impl fmt::Display for DomainKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Machine => "machine",
-            Self::Rack => "rack",
-            Self::Site => "site",
-        })
-    }
 }
 
 /// On how many machines, racks and sites some nodes are, up to the number of replicas. The order

@@ -6,6 +6,7 @@ use dfs_common::wire::meta::NodeAction;
 use dfs_common::{ChainId, Duty, ErrorCode, MemberState, NodeName, Reason, Result, RoutingTable, StorageId};
 
 use super::event::ChainEvent;
+use super::members::is_in_sync;
 use super::next::next_chain;
 use super::way_out::{WayOut, way_out};
 
@@ -126,10 +127,7 @@ fn listed(chains: &[ChainId]) -> String {
 /// Chains whose only complete copy is on this node.
 fn alone_in(routing: &RoutingTable, node: StorageId) -> Vec<ChainId> {
     let alone = routing.chains.values().filter(|chain| {
-        let mut holders = chain
-            .members
-            .iter()
-            .filter(|member| matches!(member.state, MemberState::Serving | MemberState::LastServer));
+        let mut holders = chain.members.iter().filter(|member| is_in_sync(member));
         holders.next().is_some_and(|member| member.node == node) && holders.next().is_none()
     });
     alone.map(|chain| chain.id).collect()

@@ -66,6 +66,10 @@ pub(super) fn may_leave(members: &[ChainMember], node: StorageId, complete: &BTr
         && others.clone().next().is_some_and(|head| complete.contains(&head.node))
 }
 
+pub(crate) fn is_in_sync(member: &ChainMember) -> bool {
+    matches!(member.state, MemberState::Serving | MemberState::LastServer)
+}
+
 /// Gives up this node's copy for good, although it is complete. If there is another complete copy,
 /// nothing else changes. Otherwise the member that was complete most recently gets the right to
 /// bring the chain back with the data it has. Its position in the chain does not matter: a member
@@ -84,8 +88,7 @@ pub(super) fn abandon(members: &mut Vec<ChainMember>, node: StorageId) -> bool {
     };
     let given_up = ChainMember::new(node, MemberState::Offline);
     members[at] = given_up;
-    let holds = |member: &ChainMember| matches!(member.state, MemberState::Serving | MemberState::LastServer);
-    if members.iter().any(holds) {
+    if members.iter().any(is_in_sync) {
         members.remove(at);
         members.push(given_up);
         return false;

@@ -7,7 +7,7 @@ use dfs_common::planted::{self, Bug};
 use dfs_common::{ChainInfo, ChainMember, Epoch, MemberState, Rest, StorageId};
 
 use super::event::ChainEvent;
-use super::members;
+use super::members::{self, is_in_sync};
 
 /// Applies a batch of events to the chain. `None` when nothing changes.
 ///
@@ -235,9 +235,7 @@ fn take_down(members: &mut [ChainMember], down: &BTreeSet<StorageId>, complete: 
 /// last complete copy: the chain then keeps waiting for the old disk, and the member with the empty
 /// one cannot bring it back. Otherwise all other members would be overwritten with nothing.
 fn give_up(members: &mut [ChainMember], node: StorageId) -> bool {
-    let others = members
-        .iter()
-        .any(|member| member.node != node && matches!(member.state, MemberState::Serving | MemberState::LastServer));
+    let others = members.iter().any(|member| member.node != node && is_in_sync(member));
     match members.iter_mut().find(|member| member.node == node) {
         Some(member) if member.state == MemberState::LastServer => {
             if others {

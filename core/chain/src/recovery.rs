@@ -6,6 +6,7 @@ use dfs_common::level::REPLICATION_TARGET;
 use dfs_common::{ChainInfo, ChainMember, Duty, MemberState, RoutingTable, StorageId};
 
 use super::event::ChainEvent;
+use super::members::is_in_sync;
 use super::next::next_chain;
 
 /// Nodes and mounts may know epochs and versions that only the lost servers had recorded.
@@ -19,10 +20,6 @@ pub enum Remains {
     /// It has missed writes for an unknown time.
     Behind,
     Nothing,
-}
-
-fn is_in_sync(member: &ChainMember) -> bool {
-    matches!(member.state, MemberState::Serving | MemberState::LastServer)
 }
 
 /// Among equals, the member nearest to the head has seen the most.

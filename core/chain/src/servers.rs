@@ -3,7 +3,7 @@
 
 use std::net::SocketAddr;
 
-use dfs_common::{CertificateIssue, ErrorCode, MetaId, MetaPlace, NodeName, Reason, Result, RoutingTable};
+use dfs_common::{CertificateIssue, MetaId, MetaPlace, NodeName, Result, RoutingTable};
 
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
@@ -19,14 +19,10 @@ enum Refusal {
     },
 }
 
-impl Reason for Refusal {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::Replaced(_) => ErrorCode::Busy,
-            Self::Unreachable { .. } | Self::Taken { .. } => ErrorCode::InvalidArgument,
-        }
-    }
-}
+dfs_common::error_code!(Refusal {
+    Replaced => Busy,
+    Unreachable | Taken => InvalidArgument,
+});
 
 /// Moves a metadata server. Returns whether the table changed; if so, its version has risen. The
 /// required issue of a server never falls, so a late request cannot undo a replacement.
@@ -85,6 +81,8 @@ pub fn check_place(
 
 #[cfg(test)]
 mod tests {
+    use dfs_common::ErrorCode;
+
     use dfs_common::{CertificateIssue, RoutingVersion};
 
     use super::*;

@@ -5,6 +5,7 @@ use std::fmt::Write;
 
 use dfs_common::chain::COMPLETE_MEMBERS;
 use dfs_common::{ChainId, ChainInfo, ChainMember, Epoch, MemberState, Rest, StorageId};
+use itertools::{Itertools, iproduct};
 
 use super::event::ChainEvent;
 use super::next::next_chain;
@@ -22,41 +23,37 @@ pub(super) const STATES: [MemberState; 5] = [
 /// order.
 pub(super) fn every_chain() -> Vec<ChainInfo> {
     let mut chains = Vec::new();
-    for a in STATES {
-        for b in STATES {
-            for c in STATES {
-                let states = [a, b, c];
-                if is_legal(&states) {
-                    let members = (1..)
-                        .zip(states)
-                        .map(|(node, state)| ChainMember::new(StorageId(node), state))
-                        .collect();
-                    let chain = ChainInfo {
-                        id: ChainId(1),
-                        epoch: Epoch(10),
-                        settled: true,
-                        rest: Rest::default(),
-                        headed: Epoch(1),
-                        revived: Epoch(1),
-                        members,
-                    };
-                    // A chain without a second serving member is always settled.
-                    if chain.serving().nth(1).is_some() {
-                        chains.push(ChainInfo {
-                            settled: false,
-                            ..chain.clone()
-                        });
-                    }
-                    // If every member is complete anyway, rest makes no difference.
-                    if chain.serving().nth(COMPLETE_MEMBERS).is_some() {
-                        chains.push(ChainInfo {
-                            rest: Rest::default().next(),
-                            ..chain.clone()
-                        });
-                    }
-                    chains.push(chain);
-                }
+    for (a, b, c) in iproduct!(STATES, STATES, STATES) {
+        let states = [a, b, c];
+        if is_legal(&states) {
+            let members = (1..)
+                .zip(states)
+                .map(|(node, state)| ChainMember::new(StorageId(node), state))
+                .collect();
+            let chain = ChainInfo {
+                id: ChainId(1),
+                epoch: Epoch(10),
+                settled: true,
+                rest: Rest::default(),
+                headed: Epoch(1),
+                revived: Epoch(1),
+                members,
+            };
+            // A chain without a second serving member is always settled.
+            if chain.serving().nth(1).is_some() {
+                chains.push(ChainInfo {
+                    settled: false,
+                    ..chain.clone()
+                });
             }
+            // If every member is complete anyway, rest makes no difference.
+            if chain.serving().nth(COMPLETE_MEMBERS).is_some() {
+                chains.push(ChainInfo {
+                    rest: Rest::default().next(),
+                    ..chain.clone()
+                });
+            }
+            chains.push(chain);
         }
     }
     chains
@@ -169,10 +166,7 @@ fn ways_out_markdown() -> String {
         let Some(out) = way_out(&chain) else {
             continue;
         };
-        let names = |between: &str| {
-            let names: Vec<_> = out.last_servers.iter().map(ToString::to_string).collect();
-            names.join(between)
-        };
+        let names = |between: &str| out.last_servers.iter().join(between);
         let then = match out.heir {
             Some(Heir { node, is_there: true }) => format!("{node} serves"),
             Some(Heir { node, is_there: false }) => format!("{node} serves when it returns"),

@@ -9,6 +9,7 @@
 use std::fmt;
 
 use dfs_common::{ChainInfo, MemberState, NodeName, StorageId};
+use itertools::Itertools;
 
 use super::event::ChainEvent;
 use super::next::next_chain;
@@ -35,13 +36,13 @@ pub fn way_out(chain: &ChainInfo) -> Option<WayOut> {
     if chain.head().is_some() {
         return None;
     }
-    let last_servers = in_state(chain, MemberState::LastServer);
+    let last_servers: Vec<_> = chain.in_state(MemberState::LastServer).collect();
     let mut given_up = chain.clone();
     for &node in &last_servers {
         given_up = next_chain(&given_up, &[ChainEvent::Abandon(node)]).unwrap_or(given_up);
     }
-    let heir = in_state(&given_up, MemberState::LastServer)
-        .into_iter()
+    let heir = given_up
+        .in_state(MemberState::LastServer)
         .find(|node| !last_servers.contains(node));
     Some(WayOut {
         last_servers,
@@ -52,19 +53,11 @@ pub fn way_out(chain: &ChainInfo) -> Option<WayOut> {
     })
 }
 
-fn in_state(chain: &ChainInfo, state: MemberState) -> Vec<StorageId> {
-    let members = chain.members.iter().filter(|member| member.state == state);
-    members.map(|member| member.node).collect()
-}
-
 /// Completes a sentence that begins with "comes back when".
 impl fmt::Display for WayOut {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names: Vec<_> = self.last_servers.iter().map(|&node| NodeName::from(node)).collect();
-        let joined = |between: &str| {
-            let names: Vec<_> = names.iter().map(ToString::to_string).collect();
-            names.join(between)
-        };
+        let joined = |between: &str| names.iter().join(between);
         write!(f, "{} returns with its disk", joined(" or "))?;
         let verbs: Vec<_> = names
             .iter()

@@ -29,7 +29,7 @@ pub struct Base {
 
 /// A run that its chain has acknowledged.
 #[derive(Clone, Debug)]
-pub struct Written {
+pub struct AcknowledgedRun {
     pub run: WrittenRun,
     /// The truncation epoch in which it was sent.
     pub cut: CutEpoch,

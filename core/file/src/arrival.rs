@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use dfs_common::{BlockIndex, ChainId, ChunkIndex, ChunkVersion, CutEpoch, ErrorCode, InodeId, Layout, SessionId};
+use dfs_common::{BlockIndex, ChainId, ChunkIndex, ChunkVersion, CutEpoch, InodeId, Layout, SessionId};
 
-use super::acknowledged::{Entry, Lacks, Written, WrittenRun};
+use super::acknowledged::{AcknowledgedRun, Entry, Lacks, WrittenRun};
 use super::budget::Budget;
 use super::dirty::Slab;
 use super::spans::KeptSpans;
@@ -19,18 +19,14 @@ enum Reason {
     ExpiredUncommitted { inode: InodeId, session: SessionId },
 }
 
-impl dfs_common::Reason for Reason {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::SessionExpired
-    }
-}
+dfs_common::error_code!(Reason => SessionExpired);
 
 /// A slab that its chain has acknowledged.
 #[derive(Clone, Debug)]
 pub struct Arrival {
     pub chain: ChainId,
     pub slab: Arc<Slab>,
-    pub written: Vec<Written>,
+    pub written: Vec<AcknowledgedRun>,
     /// Whether it is already durable.
     pub sync: bool,
     /// Whether this mount holds the file.
@@ -48,7 +44,7 @@ impl Arrival {
             return vec![self];
         }
         let part = |cut| {
-            let (mine, others): (Vec<Written>, Vec<Written>) =
+            let (mine, others): (Vec<AcknowledgedRun>, Vec<AcknowledgedRun>) =
                 self.written.iter().cloned().partition(|written| written.cut == cut);
             let mut slab = Slab::clone(&self.slab);
             for WrittenRun {
@@ -71,7 +67,7 @@ impl Arrival {
 }
 
 impl FileCore {
-    /// Takes in what a block contained before this mount rewrote it; see `Kept::found`.
+    /// Takes in what a block contained before this mount rewrote it; see `KeptWrites::found`.
     pub fn found(
         &mut self,
         layout: &Layout,

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use dfs_common::wire::namespace::{Attributes, Caller, NamespaceOp, SetAttributes, SetTime, WriteCommit};
 use dfs_common::{CutEpoch, Error, ErrorCode, Hold, InodeId, Timestamp};
 
-use super::pending::{CommitReason, GrowingFile, Lengths, Unannounced};
+use super::pending::{CommitReason, GrowingFile, Lengths, PendingChanges};
 use super::state::{FileCore, cut_of};
 
 /// One attempt to commit, and what the file's state was when it began.
@@ -42,7 +42,7 @@ impl CommitAttempt {
         let cut = file.cut();
         let closes = reason == CommitReason::Close;
         if closes && pending.is_some() {
-            file.unannounced = Unannounced::Nothing;
+            file.unannounced = PendingChanges::Nothing;
         }
         let (commit, number) = pending.map_or((None, 0), |(commit, number)| {
             (Some(WriteCommit { closes, ..commit }), number)
@@ -134,7 +134,7 @@ impl CommitAttempt {
         // Unless a newer one has replaced it.
         file.deferred_atime = file.deferred_atime.or(self.deferred_atime);
         if self.commit.is_some_and(|commit| commit.closes) {
-            file.unannounced = Unannounced::Writes;
+            file.unannounced = PendingChanges::Writes;
         }
         if let Some(was) = self.was {
             file.doubt_growing(was);

@@ -13,7 +13,7 @@ use dfs_common::units::BLOCK_SIZE_BYTES;
 use dfs_common::{BlockIndex, ChunkIndex, Layout};
 
 /// Ranges of a block that the writer supplied, `from..to`.
-type Given = Vec<(usize, usize)>;
+type SuppliedRanges = Vec<(usize, usize)>;
 
 /// Contiguous blocks of one chunk. All are full but the last, which may be short.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub struct PlannedRun<'a> {
     /// The extent itself, unless it has to be completed.
     pub data: Cow<'a, [u8]>,
     /// Blocks that the writer supplied only in part.
-    pub partial: BTreeMap<BlockIndex, Given>,
+    pub partial: BTreeMap<BlockIndex, SuppliedRanges>,
 }
 
 impl PlannedRun<'_> {

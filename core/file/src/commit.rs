@@ -6,7 +6,7 @@ use dfs_common::wire::namespace::{Attributes, SetAttributes, SetTime, WriteCommi
 use dfs_common::{Error, Hold, Timestamp, VolumeId};
 
 use super::dirty::FLUSH_AGE_MS;
-use super::pending::{CommitReason, GrowingFile, Lengths, PendingCommit, Unannounced};
+use super::pending::{CommitReason, GrowingFile, Lengths, PendingChanges, PendingCommit};
 use super::state::{FileCore, cut_of};
 
 /// The length of a growing file is committed after this long.
@@ -49,15 +49,15 @@ impl FileCore {
         (is_last && self.growing.is_some()).then_some((bare, 0))
     }
 
-    pub const fn unannounced(&self) -> Unannounced {
+    pub const fn unannounced(&self) -> PendingChanges {
         self.unannounced
     }
 
     /// The commit that announces a finished write whose data the group knows of already.
     pub fn take_announcement(&mut self) -> Option<WriteCommit> {
-        let is_due = self.unannounced != Unannounced::Nothing && self.is_quiet();
+        let is_due = self.unannounced != PendingChanges::Nothing && self.is_quiet();
         is_due.then(|| {
-            self.unannounced = Unannounced::Nothing;
+            self.unannounced = PendingChanges::Nothing;
             WriteCommit::announcement(self.cut())
         })
     }
@@ -165,7 +165,7 @@ impl FileCore {
 
     /// A command has set length and time. Anything else that is pending stays.
     pub(crate) fn length_reported(&mut self) {
-        self.unannounced = self.unannounced.max(Unannounced::Length);
+        self.unannounced = self.unannounced.max(PendingChanges::Length);
         if self.deferred_atime.is_none() && self.kept.uncommitted_end() == 0 {
             self.pending = None;
         } else if let Some(pending) = &mut self.pending {
@@ -185,7 +185,7 @@ impl FileCore {
     /// Adds something that was done at `since_ms` to the pending commit.
     pub(crate) fn note_pending(&mut self, since_ms: u64) {
         self.pending_number += 1;
-        self.unannounced = Unannounced::Writes;
+        self.unannounced = PendingChanges::Writes;
         let before = self.pending;
         self.pending = Some(PendingCommit {
             mtime: self.last_write,
@@ -248,7 +248,7 @@ impl FileCore {
     }
 
     pub(crate) fn forget_unreported(&mut self) {
-        self.unannounced = Unannounced::Nothing;
+        self.unannounced = PendingChanges::Nothing;
         self.kept.forget_lengths(u64::MAX);
         self.deferred_atime = None;
         self.growing = None;

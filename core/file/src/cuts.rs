@@ -89,7 +89,7 @@ impl FileCore {
     pub fn base_appended(&mut self, attributes: &Attributes) {
         self.length_set(attributes);
         self.doubt_pages();
-        self.unannounced = crate::pending::Unannounced::Writes;
+        self.unannounced = crate::pending::PendingChanges::Writes;
     }
 
     /// The truncation epoch that this mount knows.

@@ -9,7 +9,7 @@ use dfs_common::planted::{self, Bug};
 
 /// What a handle has seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Seen(u64);
+pub struct ErrorCursor(u64);
 
 /// The errors of one file.
 #[derive(Debug, Default)]
@@ -39,29 +39,29 @@ impl LateErrors {
     }
 
     /// Whether an error has not been reported to this handle.
-    pub const fn has_news(&self, seen: Seen) -> bool {
+    pub const fn has_news(&self, seen: ErrorCursor) -> bool {
         seen.0 < self.count
     }
 
     /// The state of a new handle.
-    pub fn sample(&self) -> Seen {
-        Seen(self.reported)
+    pub fn sample(&self) -> ErrorCursor {
+        ErrorCursor(self.reported)
     }
 
     /// The newest error, if it came since the last look and has not been reported to any handle.
     /// This does not count as a report; [`LateErrors::check`] does.
-    pub fn peek(&self, looked: &mut Seen) -> Option<Error> {
+    pub fn peek(&self, looked: &mut ErrorCursor) -> Option<Error> {
         let news = looked.0.max(self.reported) < self.count;
-        *looked = Seen(self.count);
+        *looked = ErrorCursor(self.count);
         self.last.clone().filter(|_| news)
     }
 
     /// Returns the newest error if it has not been reported to this handle.
-    pub fn check(&mut self, seen: &mut Seen) -> Result<(), Error> {
+    pub fn check(&mut self, seen: &mut ErrorCursor) -> Result<(), Error> {
         if seen.0 >= self.count {
             return Ok(());
         }
-        *seen = Seen(self.count);
+        *seen = ErrorCursor(self.count);
         self.reported = self.count;
         match &self.last {
             Some(error) => Err(error.clone()),

@@ -27,7 +27,7 @@ pub fn merged(entries: &[Entry], slab_size_bytes: u64) -> Option<BTreeMap<SlabIn
 
 /// What is known of a block that acknowledged writes have touched.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Touched {
+pub struct BlockFate {
     /// The newest version at which one of the writes left it.
     pub newest: ChunkVersion,
     /// The oldest epoch of those writes that were not completely overwritten since.
@@ -39,7 +39,7 @@ pub struct Touched {
     pub between: Option<ChunkVersion>,
 }
 
-impl Touched {
+impl BlockFate {
     /// Whether the block is as this mount last left it, with everything that this mount wrote there
     /// before.
     pub fn is_newest(&self, version: ChunkVersion) -> bool {
@@ -62,12 +62,12 @@ pub fn touched(
     entries: &[Entry],
     uncut_bytes: impl Fn(ChunkIndex, BlockIndex) -> usize,
     spans: &KeptSpans,
-) -> BTreeMap<(ChunkIndex, BlockIndex), Touched> {
+) -> BTreeMap<(ChunkIndex, BlockIndex), BlockFate> {
     // A run that was sent again belongs to several writes, and came after all of them.
     let mut runs: Vec<&WrittenRun> = entries.iter().flat_map(|entry| &entry.runs).collect();
     runs.sort_by_key(|run| (run.chunk, run.version));
     runs.dedup();
-    let mut blocks: BTreeMap<_, Touched> = BTreeMap::new();
+    let mut blocks: BTreeMap<_, BlockFate> = BTreeMap::new();
     for run in runs {
         for block in (run.first.0..run.first.0 + run.blocks).map(BlockIndex) {
             let touched = blocks.entry((run.chunk, block)).or_default();
@@ -75,9 +75,9 @@ pub fn touched(
             match base.filter(|_| touched.newest != ChunkVersion::NONE) {
                 // The whole block was written, or this mount had nothing there.
                 None => {
-                    *touched = Touched {
+                    *touched = BlockFate {
                         oldest: run.version.epoch,
-                        ..Touched::default()
+                        ..BlockFate::default()
                     };
                 }
                 Some(base) if base.version < touched.newest => touched.lost = true,
@@ -85,8 +85,8 @@ pub fn touched(
                 Some(base) if touched.is_under(base.version, spans) => {
                     let uncut = uncut_bytes(run.chunk, block);
                     if uncut >= BLOCK_SIZE_BYTES {
-                        // Another mount wrote on top of it, and `Kept::found` has taken in those
-                        // bytes.
+                        // Another mount wrote on top of it, and `KeptWrites::found` has taken in
+                        // those bytes.
                     } else if base.length_bytes <= uncut {
                         // The block was cut, and nothing was written there until this mount wrote
                         // again.
@@ -145,7 +145,7 @@ pub struct FoundBlock {
 
 /// Decides what happened to a block. A mount that wrote part of the block after this one may have
 /// read the rest of it when that was already lost.
-pub fn fate(found: FoundBlock, ours: Touched, spans: &KeptSpans) -> Fate {
+pub fn fate(found: FoundBlock, ours: BlockFate, spans: &KeptSpans) -> Fate {
     let is_under = ours.is_under(found.version, spans);
     if found.is_whole || (is_under && found.uncut_bytes >= BLOCK_SIZE_BYTES) {
         Fate::There
@@ -169,7 +169,7 @@ mod tests {
 
     #[test]
     fn every_fate() {
-        let ours = |between| Touched {
+        let ours = |between| BlockFate {
             newest: version(5),
             oldest: Epoch(1),
             lost: false,
@@ -221,7 +221,7 @@ mod tests {
         spans.learn(Epoch(1), Epoch(2));
         assert_eq!(super::fate(found(later, false, uncut), ours(None), &spans), Fate::There);
         assert_eq!(super::fate(found(later, false, 100), ours(None), &spans), Fate::Cut);
-        let lost = Touched {
+        let lost = BlockFate {
             lost: true,
             ..ours(None)
         };

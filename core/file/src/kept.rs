@@ -26,7 +26,7 @@ use super::spans::KeptSpans;
 pub const MAX_KEPT_BYTES: usize = 16 << 20;
 
 #[derive(Debug)]
-struct Held {
+struct KeptEntry {
     entry: Entry,
     /// Its share of the mount's budget.
     room: Option<Share>,
@@ -34,20 +34,20 @@ struct Held {
 
 /// See the module.
 #[derive(Debug, Default)]
-pub struct Kept {
+pub struct KeptWrites {
     /// Oldest first.
-    entries: VecDeque<Held>,
+    entries: VecDeque<KeptEntry>,
     bytes: usize,
     uncommitted_end: u64,
     uncommitted_bytes: usize,
 }
 
-impl Kept {
+impl KeptWrites {
     /// Adds a write. Returns the chain and number of each unsynced write whose bytes had to be
     /// dropped.
     pub fn push(&mut self, mut entry: Entry, room: &Arc<Budget>) -> Vec<(ChainId, u64)> {
         let mut gaps = Vec::new();
-        let size = entry.slab.as_ref().map_or(0, |slab| slab.size_bytes);
+        let size = entry.size_bytes();
         let room = room.take(size);
         if room.is_none() {
             entry.slab = None;
@@ -61,7 +61,7 @@ impl Kept {
         }
         // Nothing else can have become useless while no bytes are dropped.
         let is_needed = room.is_some() && entry.slab.is_some() && (entry.lacks.commit || entry.lacks.sync);
-        self.entries.push_back(Held { entry, room });
+        self.entries.push_back(KeptEntry { entry, room });
         let mut oldest = 0;
         while self.bytes > MAX_KEPT_BYTES && oldest < self.entries.len() {
             gaps.extend(self.drop_bytes(oldest));
@@ -95,7 +95,7 @@ impl Kept {
             if stays {
                 older.extend(entry.chunks());
             } else {
-                *bytes -= entry.slab.as_ref().map_or(0, |slab| slab.size_bytes);
+                *bytes -= entry.size_bytes();
             }
             stays
         });
@@ -342,8 +342,7 @@ impl Kept {
     }
 
     fn select(&self, wanted: impl Fn(&Entry) -> bool) -> Vec<Entry> {
-        let entries = self.entries.iter().map(|held| &held.entry);
-        entries.filter(|entry| wanted(entry)).cloned().collect()
+        self.entries().filter(|entry| wanted(entry)).cloned().collect()
     }
 
     /// These writes were found on their chain in this epoch, or were sent again in it.
@@ -444,7 +443,7 @@ mod tests {
 
     #[test]
     fn a_write_stays_until_it_is_synced_and_committed() {
-        let (mut kept, room) = (Kept::default(), room());
+        let (mut kept, room) = (KeptWrites::default(), room());
         assert!(kept.push(entry(1, 0, b"one", BOTH), &room).is_empty());
         assert!(kept.push(entry(2, 100, b"two", SYNC), &room).is_empty());
         assert_eq!((kept.uncommitted_end(), kept.uncommitted_bytes()), (3, 3));
@@ -464,7 +463,7 @@ mod tests {
 
     #[test]
     fn what_lies_on_top_of_an_older_write_stays_with_it() {
-        let (mut kept, room) = (Kept::default(), room());
+        let (mut kept, room) = (KeptWrites::default(), room());
         kept.push(entry(1, 0, b"old", BOTH), &room);
         kept.push(entry(2, 0, b"new", SYNC), &room);
         kept.synced(CHAIN, 2);
@@ -475,7 +474,7 @@ mod tests {
 
     #[test]
     fn a_commit_covers_what_arrived_out_of_order() {
-        let (mut kept, room) = (Kept::default(), room());
+        let (mut kept, room) = (KeptWrites::default(), room());
         kept.push(entry(2, 1 << 20, b"late", BOTH), &room);
         kept.push(entry(1, 0, b"early", BOTH), &room);
         kept.committed((kept.newest(), u64::MAX), CutEpoch(2));
@@ -495,7 +494,7 @@ mod tests {
 
     #[test]
     fn beyond_the_bound_the_oldest_bytes_go_and_the_chain_has_a_gap() {
-        let (mut kept, room) = (Kept::default(), room());
+        let (mut kept, room) = (KeptWrites::default(), room());
         let half = vec![1; MAX_KEPT_BYTES / 2];
         assert!(kept.push(entry(1, 0, &half, BOTH), &room).is_empty());
         assert!(kept.push(entry(2, 0, &half, SYNC), &room).is_empty());
@@ -518,7 +517,7 @@ mod tests {
 
     #[test]
     fn what_this_mount_cut_is_not_sent_again() {
-        let (mut kept, room) = (Kept::default(), room());
+        let (mut kept, room) = (KeptWrites::default(), room());
         kept.push(entry(1, 0, b"abcdef", BOTH), &room);
         kept.push(entry(2, 100, b"gone", BOTH), &room);
         kept.cut_to(4, (CutEpoch(2), CutEpoch(5)));
@@ -537,7 +536,7 @@ mod tests {
 
     #[test]
     fn a_commit_that_is_overdue_does_not_hide_the_mounts_own_bytes() {
-        let (mut kept, room) = (Kept::default(), room());
+        let (mut kept, room) = (KeptWrites::default(), room());
         kept.push(entry(1, 0, b"aaaa", BOTH), &room);
         kept.push(entry(2, 2, b"bb", BOTH), &room);
         kept.push(entry(3, 3, b"c", SYNC), &room);
@@ -549,12 +548,12 @@ mod tests {
 
     #[test]
     fn what_others_wrote_over_a_kept_write_is_kept_in_its_place() {
-        let (mut kept, room) = (Kept::default(), room());
+        let (mut kept, room) = (KeptWrites::default(), room());
         kept.push(entry(1, 0, b"abcdef", SYNC), &room);
         kept.push(entry(3, 8, b"yz", SYNC), &room);
         let block = (ChunkIndex(0), BlockIndex(0), 0);
         kept.found(block, version(2), (b"aXXdef", &[6; 3]), &KeptSpans::default());
-        let content = |kept: &Kept| merged(&kept.on(CHAIN), 1 << 20).unwrap()[&0].extents.clone();
+        let content = |kept: &KeptWrites| merged(&kept.on(CHAIN), 1 << 20).unwrap()[&0].extents.clone();
         assert_eq!(content(&kept)[&0], b"abcdef", "the mount itself wrote after that");
         kept.found(block, version(4), (b"aXXdef", &[6; 3]), &KeptSpans::default());
         assert_eq!(
@@ -570,7 +569,7 @@ mod tests {
     /// truncated.
     #[test]
     fn a_write_that_was_lost_hides_nothing_of_what_others_wrote_over_the_next_one() {
-        let (mut kept, room) = (Kept::default(), room());
+        let (mut kept, room) = (KeptWrites::default(), room());
         kept.push(entry(1, 0, b"lost..", BOTH), &room);
         let mut second = entry(3, 0, b"abcdef", SYNC);
         second.runs[0].bases.push(Base {
@@ -626,7 +625,7 @@ mod tests {
 
     #[test]
     fn a_block_that_the_mount_cut_itself_counts_once() {
-        let (mut kept, room) = (Kept::default(), room());
+        let (mut kept, room) = (KeptWrites::default(), room());
         kept.push(entry(1, 0, b"abcdef", SYNC), &room);
         kept.push(entry(2, 8, b"yz", SYNC), &room);
         kept.rewritten(&WrittenRun {

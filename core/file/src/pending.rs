@@ -31,7 +31,7 @@ pub enum CommitReason {
 
 /// What has changed in a file since this mount last told the group of a finished write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Unannounced {
+pub enum PendingChanges {
     Nothing,
     /// Only the last close announces this. A shell closes one descriptor of a file between its
     /// truncation and the first write.

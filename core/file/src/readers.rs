@@ -30,7 +30,7 @@ pub struct Readers {
 
 /// A callback that has begun.
 #[derive(Clone, Copy, Debug)]
-pub struct Calling {
+pub struct OpenCallback {
     tenure: u64,
     owed: u64,
 }
@@ -67,16 +67,16 @@ impl Readers {
         self.owed > self.paid
     }
 
-    pub const fn begin(&mut self) -> Calling {
+    pub const fn begin(&mut self) -> OpenCallback {
         self.begun += 1;
-        Calling {
+        OpenCallback {
             tenure: self.tenure,
             owed: self.owed,
         }
     }
 
     /// `None`: the leader did not answer. The others then find the change by themselves.
-    pub fn end(&mut self, calling: Calling, answer: Option<FileUse>) {
+    pub fn end(&mut self, calling: OpenCallback, answer: Option<FileUse>) {
         self.paid = self.paid.max(calling.owed);
         if calling.tenure != self.tenure {
             return;

@@ -12,13 +12,13 @@ use dfs_common::{ChunkId, ChunkIndex, ChunkVersion, DataId};
 const GENERATION: usize = 32 << 10;
 
 #[derive(Debug, Default)]
-pub struct Seen {
+pub struct SeenVersions {
     young: BTreeMap<ChunkId, ChunkVersion>,
     old: BTreeMap<ChunkId, ChunkVersion>,
     forgotten: bool,
 }
 
-impl Seen {
+impl SeenVersions {
     pub fn note(&mut self, chunk: ChunkId, version: ChunkVersion) {
         let known = self.of(chunk).unwrap_or_default();
         if self.young.len() >= GENERATION && !self.young.contains_key(&chunk) {
@@ -63,7 +63,7 @@ mod tests {
             epoch: Epoch(1),
             counter,
         };
-        let mut seen = Seen::default();
+        let mut seen = SeenVersions::default();
         seen.note(chunk(0), version(5));
         seen.note(chunk(0), version(3));
         assert_eq!(seen.of(chunk(0)), Some(version(5)));

@@ -15,7 +15,7 @@ use super::acknowledged::Tail;
 use super::dirty::DirtyBuffer;
 use super::draws::Draws;
 use super::errseq::LateErrors;
-use super::kept::Kept;
+use super::kept::KeptWrites;
 use super::kernel_pages::History;
 use super::page_time::{PageTime, Writes};
 use super::pending::{GrowingFile, PendingCommit};
@@ -48,7 +48,7 @@ pub struct FileCore {
     pub(crate) growing: Option<GrowingFile>,
     /// An earlier fsync has committed this file, so the next one may make it a growing file.
     pub(crate) synced_before: bool,
-    pub(crate) unannounced: super::pending::Unannounced,
+    pub(crate) unannounced: super::pending::PendingChanges,
     /// Sent with the next commit; see [`FileCore::defer`].
     pub(crate) deferred_atime: Option<Timestamp>,
     /// The mtime that the last write gave the file, unless `utimes` has set another since.
@@ -57,7 +57,7 @@ pub struct FileCore {
     pub(crate) last_write_at: Timestamp,
     pub(crate) unsynced: Unsynced,
     /// Acknowledged writes that are not both synced and committed.
-    pub(crate) kept: Kept,
+    pub(crate) kept: KeptWrites,
     /// A write of this mount failed, and may have left bytes beyond the end.
     pub(crate) unclean_end: bool,
     pub(crate) right: WriteRight,
@@ -101,12 +101,12 @@ impl FileCore {
             pending_number: 0,
             growing: None,
             synced_before: false,
-            unannounced: super::pending::Unannounced::Nothing,
+            unannounced: super::pending::PendingChanges::Nothing,
             deferred_atime: None,
             last_write: attributes.mtime,
             last_write_at: attributes.ctime,
             unsynced: Unsynced::default(),
-            kept: Kept::default(),
+            kept: KeptWrites::default(),
             unclean_end: false,
             right: WriteRight::default(),
             cleared_gap: None,
@@ -137,11 +137,11 @@ impl FileCore {
         &self.dirty
     }
 
-    pub const fn kept(&self) -> &Kept {
+    pub const fn kept(&self) -> &KeptWrites {
         &self.kept
     }
 
-    pub const fn kept_mut(&mut self) -> &mut Kept {
+    pub const fn kept_mut(&mut self) -> &mut KeptWrites {
         &mut self.kept
     }
 

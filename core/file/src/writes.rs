@@ -14,7 +14,7 @@ use super::state::{FileCore, Streak};
 
 /// One write that is added to the buffer.
 #[derive(Debug)]
-pub struct Buffered<'a> {
+pub struct BufferedWrite<'a> {
     pub offset: u64,
     pub data: &'a [u8],
     /// The parts of `data` that change the file.
@@ -25,7 +25,7 @@ pub struct Buffered<'a> {
 
 impl FileCore {
     /// Returns by how many bytes the buffer has grown.
-    pub fn buffer(&mut self, write: Buffered<'_>, now_ms: u64) -> usize {
+    pub fn buffer(&mut self, write: BufferedWrite<'_>, now_ms: u64) -> usize {
         let block_bytes = BLOCK_SIZE_BYTES as u64;
         self.cleared_gap = None;
         self.made_sparse |= write.offset / block_bytes > self.length().div_ceil(block_bytes);

@@ -16,13 +16,8 @@ pub fn document() -> String {
         let summary = wrap(&summary, DOCUMENT_COLUMNS).join("\n");
         let _ = write!(text, "\n## {code}\n\n{summary}\n\n");
         for (title, part) in explanation.parts() {
-            for (number, line) in wrap(&format!("- {title}: {part}"), DOCUMENT_COLUMNS - 2)
-                .iter()
-                .enumerate()
-            {
-                let indent = if number == 0 { "" } else { "  " };
-                let _ = writeln!(text, "{indent}{line}");
-            }
+            let lines = wrap(&format!("- {title}: {part}"), DOCUMENT_COLUMNS - 2);
+            let _ = writeln!(text, "{}", lines.join("\n  "));
         }
     }
     text + &crate::advice::document()

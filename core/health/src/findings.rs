@@ -5,6 +5,7 @@ use dfs_common::level::REPLICATION_TARGET;
 use dfs_common::time::readable_seconds;
 use dfs_common::units::{fillable_bytes, is_full, readable_size};
 use dfs_common::wire::health::{AsideCause, StandsAside};
+use itertools::Itertools;
 
 use dfs_common::wire::meta::{ClusterStatus, DiskRoom, MetaStatus, Panicked, ShortTrail, StorageStatus, WrongClock};
 use dfs_common::{ChainId, ChainInfo, Duty, HealthCode, Level, MemberState, MetaId, NodeName, Role, StorageId};
@@ -115,11 +116,8 @@ impl Findings {
             );
         }
         for report in &status.outvoted {
-            let (name, chunk, reader) = (
-                NodeName::from(report.what.node).to_string(),
-                report.what.chunk,
-                report.reader,
-            );
+            let name = NodeName::from(report.what.node).to_string();
+            let (chunk, reader) = (report.what.chunk, report.reader);
             self.add(
                 HealthCode::NodeOutvoted,
                 &name,
@@ -502,24 +500,19 @@ pub fn way_back(status: &ClusterStatus, out: &WayOut) -> String {
 /// Suggests `dfs node trust` for last servers that are up but have condemned their stores.
 fn trust_hint(status: &ClusterStatus, out: &WayOut) -> String {
     let faulty = |node: &&StorageId| status.storage.get(node).is_some_and(|node| node.fault.is_some());
-    let verbs: Vec<_> = out
-        .last_servers
-        .iter()
-        .filter(faulty)
-        .map(|&node| format!("dfs node trust {} --i-know", NodeName::from(node)))
-        .collect();
+    let trust = |&node: &StorageId| format!("dfs node trust {} --i-know", NodeName::from(node));
+    let verbs = out.last_servers.iter().filter(faulty).map(trust).join(" or ");
     if verbs.is_empty() {
         return String::new();
     }
-    format!("; or at once, if that disk is well: {}", verbs.join(" or "))
+    format!("; or at once, if that disk is well: {verbs}")
 }
 
 /// `chain 4`, `chains 1, 2, 5`.
 #[must_use]
 pub fn chain_list(chains: &[ChainId]) -> String {
-    let numbers: Vec<_> = chains.iter().map(ToString::to_string).collect();
     let s = if chains.len() == 1 { "" } else { "s" };
-    format!("chain{s} {}", numbers.join(", "))
+    format!("chain{s} {}", chains.iter().join(", "))
 }
 
 /// `40 s behind`, `3 days ahead of`.

@@ -76,31 +76,19 @@ impl Findings {
         }
         self.spread(status, &all);
         for (from, link) in &status.slow_links {
-            if *link == broken_link(link.peer) {
-                let detail = format!("{from} does not reach {}, so they could not elect a leader", link.peer);
-                self.add(
-                    HealthCode::LinkSlow,
-                    &from.to_string(),
-                    detail,
-                    "repair that link; check firewalls and routes",
-                );
-                continue;
-            }
-            let is_mount = matches!(from.role, Role::Client | Role::Admin);
-            let limit = if is_mount {
-                MOUNT_APART_MAX_MS
+            let (peer, ms) = (link.peer, link.round_trip_ms);
+            let (detail, remedy) = if *link == broken_link(peer) {
+                let detail = format!("{from} does not reach {peer}, so they could not elect a leader");
+                (detail, "repair that link; check firewalls and routes")
             } else {
-                SERVERS_APART_MAX_MS
+                let limit = match from.role {
+                    Role::Client | Role::Admin => MOUNT_APART_MAX_MS,
+                    _ => SERVERS_APART_MAX_MS,
+                };
+                let detail = format!("a round trip from {from} to {peer} takes {ms} ms, and dfs supports {limit}");
+                (detail, "repair that link, or move one of them")
             };
-            self.add(
-                HealthCode::LinkSlow,
-                &from.to_string(),
-                format!(
-                    "a round trip from {from} to {} takes {} ms, and dfs supports {limit}",
-                    link.peer, link.round_trip_ms
-                ),
-                "repair that link, or move one of them",
-            );
+            self.add(HealthCode::LinkSlow, &from.to_string(), detail, remedy);
         }
     }
 

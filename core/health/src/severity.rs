@@ -1,12 +1,11 @@
 //! How bad something is.
 
-use std::fmt;
-
 use serde::Serialize;
 
 /// Health of the cluster, or the severity of a finding.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, schemars::JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, schemars::JsonSchema, derive_more::Display)]
 #[serde(rename_all = "lowercase")]
+#[display(rename_all = "lowercase")]
 pub enum Health {
     /// Every node is up and every replica in sync. As a severity: it does no harm now but needs
     /// attention in time.
@@ -15,14 +14,4 @@ pub enum Health {
     Degraded,
     /// Something cannot be read or written.
     Failed,
-}
-
-impl fmt::Display for Health {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Ok => "ok",
-            Self::Degraded => "degraded",
-            Self::Failed => "failed",
-        })
-    }
 }

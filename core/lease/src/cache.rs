@@ -30,7 +30,7 @@ const NAMES: NonZeroUsize = NonZeroUsize::new(1 << 17).unwrap();
 
 /// What is known of an inode.
 #[derive(Debug)]
-struct Known {
+struct CachedInode {
     /// Cached names refer to their directory by this number, so they are void once the directory
     /// has left the cache.
     number: u64,
@@ -44,7 +44,7 @@ struct Known {
 /// A name, or the fact that it does not exist.
 #[derive(Clone, Copy, Debug)]
 struct Name {
-    /// [`Known::number`] of its directory.
+    /// [`CachedInode::number`] of its directory.
     directory: u64,
     inode: Option<InodeId>,
 }
@@ -62,7 +62,7 @@ enum Event {
 
 /// What the leader answered to a change.
 #[derive(Clone, Copy, Debug)]
-pub struct Changed<'a> {
+pub struct ChangeOutcome<'a> {
     pub change: &'a NamespaceChange,
     /// Attributes as they were after the change.
     pub present: &'a [Attributes],
@@ -92,7 +92,7 @@ pub struct NamespaceCache {
     run: LeaseRun,
     /// Number of the last recall that was carried out in this run.
     recalls: u64,
-    known: LruCache<InodeId, Known>,
+    known: LruCache<InodeId, CachedInode>,
     names: LruCache<(InodeId, ValidName), Name>,
     listings: Listings,
     next_number: u64,
@@ -291,7 +291,7 @@ impl NamespaceCache {
         &mut self,
         asked: Stamp,
         op: &NamespaceOp,
-        answer: Option<Changed<'_>>,
+        answer: Option<ChangeOutcome<'_>>,
         is_held: impl Fn(InodeId) -> bool,
     ) {
         for (parent, name) in op.names() {
@@ -368,18 +368,18 @@ impl NamespaceCache {
     }
 
     /// The entry of an inode, unless this mount changed it after the question was sent.
-    fn entry(&mut self, asked: Stamp, inode: InodeId) -> Option<&mut Known> {
+    fn entry(&mut self, asked: Stamp, inode: InodeId) -> Option<&mut CachedInode> {
         if self.events.has_since(asked, &Event::OwnChange(inode)) {
             return None;
         }
         Some(self.entry_of(inode))
     }
 
-    fn entry_of(&mut self, inode: InodeId) -> &mut Known {
+    fn entry_of(&mut self, inode: InodeId) -> &mut CachedInode {
         let next_number = &mut self.next_number;
         self.known.get_or_insert_mut(inode, || {
             *next_number += 1;
-            Known {
+            CachedInode {
                 number: *next_number,
                 attributes: None,
                 link: None,

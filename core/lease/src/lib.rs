@@ -45,13 +45,13 @@ mod writes;
 
 pub use access::Access;
 pub use answers::{files, is_certain, subjects};
-pub use cache::{Changed, NamespaceCache, RunHeard};
+pub use cache::{ChangeOutcome, NamespaceCache, RunHeard};
 pub use call::{Call, CallState};
 pub use grant::{KEPT, ToWrite};
 pub use listings::Page;
 pub use prefetch::{HELD_FIRST, Prefetcher};
 pub use quorum::{LeaseQuorum, Poll, Renewal, WriteAttempt};
 pub use sequence::{EventLog, Sequence, Stamp};
-pub use shown::{Name, Outdated, Shown};
+pub use shown::{Invalidations, KernelAnswers, Name};
 pub use table::{Claim, HoldWait, LeaseTable, PauseWait, ReadMark, Restriction, Trust, Wait};
 pub use writes::WriteLeases;

@@ -20,7 +20,7 @@ use lru::LruCache;
 
 use crate::cache::{DirectoryLease, NamespaceCache};
 use crate::listings::Page;
-use listed::Listed;
+use listed::ListedNames;
 use scan::Scan;
 
 /// Names of all directories: some 30 MiB. `rm -r` reads up to 100,000 before it visits them.
@@ -64,7 +64,7 @@ enum Sweep {
 /// What a directory has cost under one lease. So nothing is fetched where other mounts keep
 /// changing names, and each file is fetched at most once a lease.
 #[derive(Clone, Copy, Debug, Default)]
-struct Reading {
+struct ReadCost {
     lease: DirectoryLease,
     requests: u64,
     sweep: Sweep,
@@ -72,7 +72,7 @@ struct Reading {
 
 /// What changes in a directory have cost, with the lookups while it was held.
 #[derive(Clone, Copy, Debug, Default)]
-struct Changing {
+struct ChangeCost {
     requests: u64,
     /// Changes of files in no known order.
     unordered: u64,
@@ -85,9 +85,9 @@ struct Changing {
 
 #[derive(Debug, Default)]
 struct Directory {
-    listed: Listed,
-    reading: Reading,
-    changing: Changing,
+    listed: ListedNames,
+    reading: ReadCost,
+    changing: ChangeCost,
 }
 
 impl Directory {
@@ -100,11 +100,11 @@ impl Directory {
             }
     }
 
-    fn reading_under(&mut self, lease: DirectoryLease) -> &mut Reading {
+    fn reading_under(&mut self, lease: DirectoryLease) -> &mut ReadCost {
         if self.reading.lease != lease {
-            self.reading = Reading {
+            self.reading = ReadCost {
                 lease,
-                ..Reading::default()
+                ..ReadCost::default()
             };
         }
         &mut self.reading
@@ -170,7 +170,7 @@ impl Prefetcher {
         let listed = &mut self.directory(inode).listed;
         let before = listed.len();
         if page.cookie == 0 {
-            *listed = Listed::default();
+            *listed = ListedNames::default();
         }
         page.names
             .into_iter()
@@ -347,7 +347,7 @@ impl Prefetcher {
     }
 }
 
-impl Reading {
+impl ReadCost {
     const fn list(&mut self, inode: InodeId, cookie: u64) -> NamespaceRead {
         self.sweep = Sweep::Listing {
             cookie,

@@ -25,7 +25,7 @@ use dfs_common::{InodeId, SessionId};
 use self::pause::Pauses;
 use self::server::{Server, Stage};
 pub use self::written::WriteAttempt;
-use self::written::Written;
+use self::written::WriteGrants;
 
 /// A member that answers this much later than it should is dropped, before the leases expire.
 const LATE_MS: u64 = 200;
@@ -49,7 +49,7 @@ pub struct Poll {
 
 /// A callback of one server, and the number by which the mount knows it.
 #[derive(Clone, Copy, Debug)]
-struct Called {
+struct ServerCallback {
     number: u64,
     server: usize,
     term: u64,
@@ -70,9 +70,9 @@ pub struct LeaseQuorum {
     has_news: bool,
     recalls: Recalls,
     servers: [Server; MEMBERS],
-    written: Written,
+    written: WriteGrants,
     pauses: Pauses,
-    called: VecDeque<Called>,
+    called: VecDeque<ServerCallback>,
     callbacks: u64,
 }
 
@@ -214,7 +214,7 @@ impl LeaseQuorum {
 
     /// The kernel takes a file's new length only from the second server that names it.
     fn call_back(&mut self, server: usize, term: u64, callback: Callback) {
-        let confirms = |it: &Called| {
+        let confirms = |it: &ServerCallback| {
             it.server != server && (it.callback.inode, it.callback.kind) == (callback.inode, callback.kind)
         };
         let kind = match callback.kind {
@@ -228,7 +228,7 @@ impl LeaseQuorum {
         }
         self.callbacks += 1;
         let number = self.callbacks;
-        self.called.push_back(Called {
+        self.called.push_back(ServerCallback {
             number,
             server,
             term,

@@ -22,7 +22,7 @@ const BUSY_MAX: usize = 4_096;
 
 /// One answer.
 #[derive(Debug)]
-struct Given {
+struct ShownAnswer {
     inode: InodeId,
     /// The directory of the name that led to the inode, if the answer was about one.
     parent: Option<InodeId>,
@@ -39,7 +39,7 @@ struct Given {
 
 /// What the kernel has to drop.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Outdated {
+pub struct Invalidations {
     /// Inodes whose attributes it may have, until the given time.
     pub attributes: BTreeMap<InodeId, u64>,
     /// When it has forgotten the brief answers that cannot be dropped.
@@ -51,14 +51,14 @@ pub struct Outdated {
     pub last_ms: u64,
 }
 
-impl Outdated {
-    fn add_attributes(&mut self, given: &Given) {
+impl Invalidations {
+    fn add_attributes(&mut self, given: &ShownAnswer) {
         let until_ms = self.attributes.entry(given.inode).or_default();
         *until_ms = given.until_ms.max(*until_ms);
         self.last_ms = self.last_ms.max(given.at_ms);
     }
 
-    fn add_name(&mut self, given: &Given) {
+    fn add_name(&mut self, given: &ShownAnswer) {
         if let Some(name) = given.parent.zip(given.name.clone()) {
             self.names.insert(name);
             self.names_until_ms = self.names_until_ms.max(given.until_ms);
@@ -70,10 +70,10 @@ impl Outdated {
 }
 
 #[derive(Debug, Default)]
-pub struct Shown {
+pub struct KernelAnswers {
     /// Each in the order of their times.
-    brief: VecDeque<Given>,
-    lasting: VecDeque<Given>,
+    brief: VecDeque<ShownAnswer>,
+    lasting: VecDeque<ShownAnswer>,
     renames: u64,
     /// Renames that may have moved a lasting name, with the time at which that name is forgotten.
     moves: VecDeque<(Name, Name, u64)>,
@@ -82,7 +82,7 @@ pub struct Shown {
     all_busy_until_ms: u64,
 }
 
-impl Shown {
+impl KernelAnswers {
     /// The kernel may keep the attributes of this inode until `until_ms`, and so the name in
     /// `parent` that led to it.
     pub fn note_brief(&mut self, now_ms: u64, until_ms: u64, inode: InodeId, parent: Option<InodeId>) {
@@ -94,12 +94,12 @@ impl Shown {
     pub fn note_lasting(&mut self, now_ms: u64, until_ms: u64, inode: InodeId, name: Option<Name>) {
         let (parent, name) = name.unzip();
         let given = self.given(now_ms, until_ms, inode, parent);
-        push(&mut self.lasting, Given { name, ..given });
+        push(&mut self.lasting, ShownAnswer { name, ..given });
     }
 
-    fn given(&mut self, now_ms: u64, until_ms: u64, inode: InodeId, parent: Option<InodeId>) -> Given {
+    fn given(&mut self, now_ms: u64, until_ms: u64, inode: InodeId, parent: Option<InodeId>) -> ShownAnswer {
         self.forget(now_ms);
-        Given {
+        ShownAnswer {
             inode,
             parent,
             name: None,
@@ -174,8 +174,8 @@ impl Shown {
     }
 
     /// Notes that these inodes have changed, and returns what the kernel has to drop.
-    pub fn changed(&mut self, now_ms: u64, inodes: &[InodeId]) -> Outdated {
-        let mut outdated = Outdated::default();
+    pub fn changed(&mut self, now_ms: u64, inodes: &[InodeId]) -> Invalidations {
+        let mut outdated = Invalidations::default();
         if inodes.is_empty() {
             return outdated;
         }
@@ -197,11 +197,11 @@ impl Shown {
     }
 
     /// Everything that the kernel may have.
-    pub fn all(&mut self, now_ms: u64) -> Outdated {
+    pub fn all(&mut self, now_ms: u64) -> Invalidations {
         self.forget(now_ms);
-        let mut outdated = Outdated {
+        let mut outdated = Invalidations {
             brief_until_ms: self.brief.back().map_or(0, |given| given.until_ms),
-            ..Outdated::default()
+            ..Invalidations::default()
         };
         for given in &self.lasting {
             outdated.add_attributes(given);
@@ -233,7 +233,7 @@ impl Shown {
 }
 
 /// An answer to a late request is kept no less long than those before it.
-fn push(answers: &mut VecDeque<Given>, mut given: Given) {
+fn push(answers: &mut VecDeque<ShownAnswer>, mut given: ShownAnswer) {
     given.until_ms = answers.back().map_or(0, |last| last.until_ms).max(given.until_ms);
     answers.push_back(given);
 }
@@ -263,14 +263,14 @@ mod tests {
     }
 
     /// The attributes to drop, and until when the mount has to wait.
-    fn changed(shown: &mut Shown, now_ms: u64, inodes: &[InodeId]) -> (Vec<(InodeId, u64)>, u64) {
+    fn changed(shown: &mut KernelAnswers, now_ms: u64, inodes: &[InodeId]) -> (Vec<(InodeId, u64)>, u64) {
         let outdated = shown.changed(now_ms, inodes);
         (outdated.attributes.into_iter().collect(), outdated.brief_until_ms)
     }
 
     #[test]
     fn a_name_is_wrong_once_its_file_and_its_directory_have_changed() {
-        let mut shown = Shown::default();
+        let mut shown = KernelAnswers::default();
         shown.note_brief(0, 20, DIRECTORY, Some(TOP));
         shown.note_brief(1, 21, FILE, Some(DIRECTORY));
         shown.note_brief(5, 25, FILE, None);
@@ -281,12 +281,12 @@ mod tests {
         // The directory was renamed.
         assert_eq!(changed(&mut shown, 8, &[TOP, DIRECTORY]), (vec![(DIRECTORY, 20)], 21));
         assert_eq!(shown.all(8).brief_until_ms, 25);
-        assert_eq!(shown.changed(22, &[TOP, DIRECTORY]), Outdated::default());
+        assert_eq!(shown.changed(22, &[TOP, DIRECTORY]), Invalidations::default());
     }
 
     #[test]
     fn a_name_that_this_mount_has_moved_is_wrong_once_its_file_has_changed() {
-        let mut shown = Shown::default();
+        let mut shown = KernelAnswers::default();
         shown.note_brief(0, 20, FILE, Some(DIRECTORY));
         shown.changed_here(0, &rename(name(DIRECTORY, "a"), name(TOP, "b")));
         assert_eq!(changed(&mut shown, 1, &[TOP, FILE]), (vec![(FILE, 20)], 20));
@@ -294,7 +294,7 @@ mod tests {
 
     #[test]
     fn an_answer_to_a_late_request_is_kept_no_less_long() {
-        let mut shown = Shown::default();
+        let mut shown = KernelAnswers::default();
         shown.note_brief(10, 30, DIRECTORY, None);
         shown.note_brief(5, 25, FILE, None);
         assert_eq!(changed(&mut shown, 26, &[FILE]), (vec![(FILE, 30)], 0));
@@ -302,7 +302,7 @@ mod tests {
 
     #[test]
     fn a_lasting_name_is_expired_wherever_it_was_moved() {
-        let mut shown = Shown::default();
+        let mut shown = KernelAnswers::default();
         shown.note_lasting(0, 600, FILE, Some(name(DIRECTORY, "a")));
         shown.note_brief(1, 21, DIRECTORY, Some(TOP));
         shown.changed_here(2, &rename(name(DIRECTORY, "a"), name(DIRECTORY, "b")));
@@ -313,16 +313,16 @@ mod tests {
         let places = [name(TOP, "c"), name(DIRECTORY, "a"), name(DIRECTORY, "b")];
         assert_eq!(shown.with_moves(outdated.names), places.into());
         assert_eq!(shown.all(599).names, [name(DIRECTORY, "a")].into());
-        assert_eq!(shown.all(600), Outdated::default());
+        assert_eq!(shown.all(600), Invalidations::default());
         assert!(shown.moves.is_empty());
     }
 
     #[test]
     fn answers_are_brief_for_a_while_where_something_has_changed() {
-        let mut shown = Shown::default();
+        let mut shown = KernelAnswers::default();
         shown.recalled(0, &[FILE]);
         shown.changed_here(0, &rename(name(DIRECTORY, "a"), name(DIRECTORY, "b")));
-        let busy = |shown: &Shown, now_ms| [TOP, DIRECTORY, FILE].map(|inode| shown.is_busy(now_ms, inode));
+        let busy = |shown: &KernelAnswers, now_ms| [TOP, DIRECTORY, FILE].map(|inode| shown.is_busy(now_ms, inode));
         assert_eq!(busy(&shown, 1), [false, true, true]);
         assert_eq!(busy(&shown, BUSY_HERE_MS), [false, false, true]);
         assert_eq!(busy(&shown, BUSY_ELSEWHERE_MS), [false; 3]);

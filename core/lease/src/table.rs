@@ -37,7 +37,7 @@ use crate::sharing::Sharing;
 use epoch::Holds;
 pub use epoch::{HoldWait, Restriction, Trust};
 use holder::{Holder, Recall, RecallKind, SESSION_LEASES_MAX, first_run};
-use leased::{Lease, Leased, Recalled, Writer};
+use leased::{InodeLeases, Lease, RecallState, Writer};
 pub use writers::PauseWait;
 
 /// Maximum number of inodes in the table, at some 110 bytes each. When it is full, the session with
@@ -136,7 +136,7 @@ pub struct LeaseTable {
     /// Sessions that may still rely on leases of an earlier term.
     unheard: BTreeSet<SessionId>,
     sessions: BTreeMap<SessionId, Holder>,
-    inodes: BTreeMap<InodeId, Leased>,
+    inodes: BTreeMap<InodeId, InodeLeases>,
     changes: EventLog<InodeId>,
     cooling: VecDeque<(u64, InodeId)>,
     sharing: Sharing,
@@ -210,13 +210,6 @@ impl LeaseTable {
     #[must_use]
     pub const fn forgotten(&self) -> u64 {
         self.forgotten
-    }
-
-    /// Whether any session but this one may have a lease.
-    #[must_use]
-    pub fn has_others(&self, than: SessionId) -> bool {
-        let has_leases = |(&session, holder): (&SessionId, &Holder)| session != than && holder.leases > 0;
-        self.unheard.iter().any(|&session| session != than) || self.sessions.iter().any(has_leases)
     }
 
     /// Processes the recalls that a session confirms. `false`: it has to start another run first.
@@ -485,7 +478,7 @@ impl LeaseTable {
             if writer.recall.is_due(now_ms)
                 && let Some(holder) = self.sessions.get_mut(&writer.session)
             {
-                writer.recall = Recalled::Until(now_ms + RECALL_AGAIN_MS);
+                writer.recall = RecallState::Until(now_ms + RECALL_AGAIN_MS);
                 writer.since_ms = writer.since_ms.or(Some(now_ms));
                 let recall = WriteRecall {
                     inode,
@@ -627,7 +620,7 @@ impl LeaseTable {
     }
 }
 
-impl Leased {
+impl InodeLeases {
     /// Drops the leases of runs that are over.
     fn drop_over(&mut self, sessions: &BTreeMap<SessionId, Holder>) {
         let is_current = |session, run| sessions.get(&session).is_some_and(|holder| holder.run == run);

@@ -529,7 +529,7 @@ impl World {
                 let mount = &mut self.mounts[at];
                 mount.changing -= 1;
                 if let Ok(change) = &outcome {
-                    let answer = Changed {
+                    let answer = ChangeOutcome {
                         change,
                         present: &present,
                         touched: &touched,

@@ -6,8 +6,8 @@
 //! them: the bits of owner and others are those of their entries, and the group's bits are the
 //! mask, or the group's entry without a mask.
 
+use dfs_common::User;
 use dfs_common::wire::namespace::NewMode;
-use dfs_common::{ErrorCode, Reason, User};
 
 /// The attribute in which Linux stores the capabilities of a program.
 pub(crate) const CAPABILITY: &[u8] = b"security.capability";
@@ -87,11 +87,7 @@ pub(crate) enum Invalid {
     Missing,
 }
 
-impl Reason for Invalid {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::InvalidArgument
-    }
-}
+dfs_common::error_code!(Invalid => InvalidArgument);
 
 /// A valid list: it has exactly one entry each for the owner, the group and others, and a mask if
 /// it names users or groups.

@@ -10,6 +10,7 @@ use dfs_common::wire::gateway::Proof;
 use dfs_common::wire::keys::{KeyEvent, list_versions};
 use dfs_common::wire::members::MemberEvent;
 use dfs_common::wire::namespace::{NamespaceChange, NamespaceOp, NamespaceRead, SetAccess, SetAttributes};
+use dfs_common::wire::removal::RemovalAction;
 use dfs_common::wire::snapshots::SnapshotChange;
 use dfs_common::{
     Error, ErrorCode, InodeId, NodeName, PolicyChange, PrincipalChange, PrincipalKind, PrincipalName, SessionId,
@@ -280,6 +281,8 @@ pub(crate) fn describe_command(kind: &CommandKind, outcome: &Outcome) -> Vec<Rec
                 format!("meta-{}, issue {}, proof {proof}", ban.server, ban.issue),
             )
         }
+        CommandKind::Removal(root, path, RemovalAction::Start) => ("start-removal", Some(*root), path.clone()),
+        CommandKind::Removal(root, path, RemovalAction::Cancel) => ("cancel-removal", Some(*root), path.clone()),
         CommandKind::Convert => ("convert-meta", None, String::new()),
         CommandKind::Finalize(protocol) => ("finalize-upgrade", None, format!("protocol {protocol}")),
         CommandKind::MoveKeys { server, place } => {

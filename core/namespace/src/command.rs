@@ -249,6 +249,10 @@ pub enum CommandKind {
     },
     /// No chain has chunks under these numbers any more.
     Swept(crate::abandoned::Abandoned),
+    /// Starts or cancels the removal of the tree at this directory, which has this path.
+    Removal(InodeId, String, dfs_common::wire::removal::RemovalAction),
+    /// The next step of that removal. It changes only these inodes, whose leases are recalled.
+    RemovalStep(InodeId, Vec<InodeId>),
 }
 
 /// Keeps the data of a file for a clone. The leader has checked that the source may be read.

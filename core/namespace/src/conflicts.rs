@@ -6,7 +6,7 @@
 
 use dfs_common::conflict::{Conflict, ConflictId, ConflictState, Divergence, MAX_RESOLVED, Resolution, Verdict};
 use dfs_common::policy::ConflictPolicy;
-use dfs_common::{ActorId, ChunkId, ErrorCode, InodeId, Reason, SessionId, StorageId, Timestamp, VolumeId};
+use dfs_common::{ActorId, ChunkId, InodeId, SessionId, StorageId, Timestamp, VolumeId};
 
 use super::rows::{Body, Counters, InodeRow, OrphanRow};
 use super::transaction::get_listed;
@@ -47,15 +47,11 @@ enum Refusal {
     },
 }
 
-impl Reason for Refusal {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::Unknown(_) => ErrorCode::NotFound,
-            Self::StillCopied(_) => ErrorCode::Overloaded,
-            Self::Resolved { .. } => ErrorCode::Exists,
-        }
-    }
-}
+dfs_common::error_code!(Refusal {
+    Unknown => NotFound,
+    StillCopied => Overloaded,
+    Resolved => Exists,
+});
 
 /// A storage node counts as the writer of the data that it brings in. The highest bit keeps its
 /// number apart from those of sessions.

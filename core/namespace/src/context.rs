@@ -32,3 +32,23 @@ pub struct Context<'a> {
     pub purged_data: u64,
     pub routing: &'a RoutingTable,
 }
+
+impl<'a> Context<'a> {
+    /// For a host's change under today's rules, without a hold.
+    pub(crate) const fn plain(time: Timestamp, session: SessionId, caller: Caller, routing: &'a RoutingTable) -> Self {
+        Self {
+            time,
+            hold: None,
+            is_late: false,
+            holds_in_volumes: true,
+            keeps_paths: true,
+            keeps_slots: true,
+            inode: None,
+            caller,
+            user: None,
+            session,
+            purged_data: 0,
+            routing,
+        }
+    }
+}

@@ -74,9 +74,9 @@ impl Serialize for Home {
     }
 }
 
-struct Tagged;
+struct HomeVisitor;
 
-impl<'de> Visitor<'de> for Tagged {
+impl<'de> Visitor<'de> for HomeVisitor {
     type Value = Home;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -99,7 +99,7 @@ impl<'de> Visitor<'de> for Tagged {
 
 impl<'de> Deserialize<'de> for Home {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        from.deserialize_tuple(3, Tagged)
+        from.deserialize_tuple(3, HomeVisitor)
     }
 }
 

@@ -1,8 +1,8 @@
 //! Why an operation of the namespace is refused. A condition that errno describes completely has no
-//! text of its own: there the operation answers with the [`ErrorCode`].
+//! text of its own: there the operation answers with the [`dfs_common::ErrorCode`].
 
 use dfs_common::units::{LINK_MAX, XATTR_LIST_MAX_BYTES};
-use dfs_common::{CutEpoch, DataId, ErrorCode, InodeId, Reason, SessionId, VolumeId};
+use dfs_common::{CutEpoch, DataId, InodeId, SessionId, VolumeId};
 
 use crate::store::keys::PROBES;
 
@@ -96,34 +96,21 @@ pub(crate) enum Refusal {
     InSnapshot,
 }
 
-impl Reason for Refusal {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::Gone(_) => ErrorCode::StaleInode,
-            Self::DirectoryGone(_) | Self::Nameless(_) | Self::NotInTrash(_) => ErrorCode::NotFound,
-            Self::NotDirectory(_) => ErrorCode::NotDirectory,
-            Self::NotRegular(_) | Self::IntoItself | Self::NotReserved { .. } | Self::NoKey => {
-                ErrorCode::InvalidArgument
-            }
-            Self::NotEmpty { .. } => ErrorCode::NotEmpty,
-            Self::AccessOfOther(_)
-            | Self::PolicyOfOther(_)
-            | Self::PrivilegesOfOther(_)
-            | Self::SetIdOfOther(_)
-            | Self::Sticky(_)
-            | Self::OnlyRootRestores => ErrorCode::NotPermitted,
-            Self::FullDirectory(_) | Self::TooManyNames(_) => ErrorCode::TooManyLinks,
-            Self::SameHash(_) | Self::NoStorage | Self::AttributesTooLong { .. } => ErrorCode::NoSpace,
-            Self::TooFarApart { .. } => ErrorCode::TooDeep,
-            Self::TooLong { .. } => ErrorCode::FileTooBig,
-            Self::DefaultOfFile | Self::MoveOfOther(_) => ErrorCode::AccessDenied,
-            Self::NotShared(..) | Self::Fragmented(_) | Self::OtherAttribute | Self::NotFromRows | Self::InSnapshot => {
-                ErrorCode::NotSupported
-            }
-            Self::StaleCut { .. } => ErrorCode::StaleCut,
-            Self::KeyOfOtherVolume(_) | Self::DataInUse(_) => ErrorCode::KeyMisbound,
-            Self::KekRetired(..) => ErrorCode::NoKey,
-            Self::KeyTooLong => ErrorCode::BadMessage,
-        }
-    }
-}
+dfs_common::error_code!(Refusal {
+    Gone => StaleInode,
+    DirectoryGone | Nameless | NotInTrash => NotFound,
+    NotDirectory => NotDirectory,
+    NotRegular | IntoItself | NotReserved | NoKey => InvalidArgument,
+    NotEmpty => NotEmpty,
+    AccessOfOther | PolicyOfOther | PrivilegesOfOther | SetIdOfOther | Sticky | OnlyRootRestores => NotPermitted,
+    FullDirectory | TooManyNames => TooManyLinks,
+    SameHash | NoStorage | AttributesTooLong => NoSpace,
+    TooFarApart => TooDeep,
+    TooLong => FileTooBig,
+    DefaultOfFile | MoveOfOther => AccessDenied,
+    NotShared | Fragmented | OtherAttribute | NotFromRows | InSnapshot => NotSupported,
+    StaleCut => StaleCut,
+    KeyOfOtherVolume | DataInUse => KeyMisbound,
+    KekRetired => NoKey,
+    KeyTooLong => BadMessage,
+});

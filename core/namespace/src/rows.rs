@@ -4,7 +4,7 @@
 use dfs_common::clone::{Backing, Holes, Layer, Layers};
 use dfs_common::inode_rules::MODE_BITS;
 use dfs_common::units::DIRECTORY_ENTRY_BYTES;
-use dfs_common::wire::namespace::{Attributes, FileAttributes, FileKind, WrappedKey};
+use dfs_common::wire::namespace::{Attributes, FileAttributes, FileKind, NamespaceChange, WrappedKey};
 use dfs_common::{
     AccessEpoch, CutEpoch, DataId, Hold, HoldEpoch, InodeId, LastCuts, Layout, LockTable, Policy, SessionId, Timestamp,
     UserId, ValidName, VersionVector, VolumeId,
@@ -380,6 +380,15 @@ impl InodeRow {
             has_xattrs: self.xattr_bytes > 0,
             volume: self.volume,
             rights: None,
+        }
+    }
+
+    /// The answer to an operation that has found or changed this inode, but not created it.
+    pub(crate) fn existing_entry(&self, inode: InodeId) -> NamespaceChange {
+        NamespaceChange::Entry {
+            attributes: self.attributes(inode),
+            created: false,
+            held: false,
         }
     }
 }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use dfs_common::access::FIRST_USER;
 use dfs_common::inode_rules::links_after_removal;
-use dfs_common::wire::namespace::{Attributes, Caller, FileKind};
+use dfs_common::wire::namespace::{Caller, FileKind, NamespaceChange};
 use dfs_common::{ErrorCode, Hold, InodeId, SessionId, Timestamp, TrashId, TrashTime, ValidName};
 
 use super::rows::{Body, Counters, DentryRow, HoldRow, InodeRow, OrphanRow, TrashParentRow, TrashRow, XattrRow};
@@ -22,7 +22,7 @@ use crate::store::{self, Overlay, Rows, StoreError};
 
 /// The entry of a name, and its slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Found {
+pub(crate) struct SlotEntry {
     pub(crate) slot: Slot,
     pub(crate) entry: DentryRow,
 }
@@ -88,13 +88,13 @@ pub(crate) fn probe<R: Rows + ?Sized>(
     hasher: &dyn NameHash,
     directory: InodeId,
     name: &ValidName,
-) -> Result<(Option<Found>, Option<Slot>), StoreError> {
+) -> Result<(Option<SlotEntry>, Option<Slot>), StoreError> {
     let first = Slot::of_hash(&hasher.hash(directory, name.as_bytes()));
     // The name is nearly always in its first slot, and one read costs less than a scan.
     if let Some(entry) = store::get::<DentryRow, _>(rows, &keys::dentry(directory, first))?
         && entry.name == *name
     {
-        return Ok((Some(Found { slot: first, entry }), None));
+        return Ok((Some(SlotEntry { slot: first, entry }), None));
     }
     search(rows, (directory, first), name)
 }
@@ -104,7 +104,7 @@ fn search<R: Rows + ?Sized>(
     rows: &R,
     (directory, first): (InodeId, Slot),
     name: &ValidName,
-) -> Result<(Option<Found>, Option<Slot>), StoreError> {
+) -> Result<(Option<SlotEntry>, Option<Slot>), StoreError> {
     let end = Slot(first.0 + PROBES);
     // The whole window must be searched, since removing a name leaves no mark in its slot.
     let window = rows.scan(
@@ -117,7 +117,7 @@ fn search<R: Rows + ?Sized>(
         let slot = keys::slot_of(&key).ok_or_else(|| StoreError::Broken("an entry's key is short".into()))?;
         let entry: DentryRow = store::decode(&key, &value)?;
         if entry.name == *name {
-            return Ok((Some(Found { slot, entry }), None));
+            return Ok((Some(SlotEntry { slot, entry }), None));
         }
         if slot == free {
             free = Slot(free.0 + 1);
@@ -171,7 +171,7 @@ pub(crate) struct LastName<'a> {
 
 /// Why a file has no name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Unnamed {
+pub(crate) enum OrphanCause {
     Removed,
     /// It was created without one (`O_TMPFILE`), and may still get one.
     NeverNamed,
@@ -269,10 +269,20 @@ impl<'t, 's, S: Rows + ?Sized> Transaction<'t, 's, S> {
         }
     }
 
-    /// Writes the inode and returns its new attributes.
-    pub(crate) fn put_and_show(&mut self, inode: InodeId, row: &InodeRow) -> OpResult<Attributes> {
+    /// Writes an inode that existed before, and answers with its new attributes.
+    pub(crate) fn put_changed(&mut self, inode: InodeId, row: &InodeRow) -> OpResult<NamespaceChange> {
         self.put_inode(inode, row)?;
-        Ok(row.attributes(inode))
+        Ok(row.existing_entry(inode))
+    }
+
+    /// Writes a new inode, and answers with its attributes.
+    pub(crate) fn put_created(&mut self, inode: InodeId, row: &InodeRow) -> OpResult<NamespaceChange> {
+        self.put_inode(inode, row)?;
+        Ok(NamespaceChange::Entry {
+            attributes: row.attributes(inode),
+            created: true,
+            held: row.hold.is_some(),
+        })
     }
 
     /// Returns a number for the inode that this operation creates, and the session's hold on it, if
@@ -316,12 +326,12 @@ impl<'t, 's, S: Rows + ?Sized> Transaction<'t, 's, S> {
     }
 
     /// The entry of a name, if there is one.
-    pub(crate) fn find(&self, directory: InodeId, name: &ValidName) -> OpResult<Option<Found>> {
+    pub(crate) fn find(&self, directory: InodeId, name: &ValidName) -> OpResult<Option<SlotEntry>> {
         Ok(probe(self.rows, self.hasher, directory, name)?.0)
     }
 
     /// The entry of a name, or `ENOENT`.
-    pub(crate) fn entry(&self, directory: InodeId, name: &ValidName) -> OpResult<Found> {
+    pub(crate) fn entry(&self, directory: InodeId, name: &ValidName) -> OpResult<SlotEntry> {
         self.find(directory, name)?.ok_or_else(|| ErrorCode::NotFound.into())
     }
 
@@ -380,17 +390,17 @@ impl<'t, 's, S: Rows + ?Sized> Transaction<'t, 's, S> {
         if let Some(until) = until {
             self.put_trash(TrashId { until, inode }, last, &row)?;
         } else {
-            self.put_orphan(inode, &row, Unnamed::Removed)?;
+            self.put_orphan(inode, &row, OrphanCause::Removed)?;
         }
         Ok(0)
     }
 
     /// Records that the inode has no name, so that its chunks are purged when nobody has it open.
-    pub(crate) fn put_orphan(&mut self, inode: InodeId, row: &InodeRow, why: Unnamed) -> OpResult<()> {
+    pub(crate) fn put_orphan(&mut self, inode: InodeId, row: &InodeRow, why: OrphanCause) -> OpResult<()> {
         removed::note_orphan(self.rows, self.counters, row)?;
         let orphan = OrphanRow {
             unlinked_at: self.now(),
-            linkable: why == Unnamed::NeverNamed,
+            linkable: why == OrphanCause::NeverNamed,
         };
         self.rows.put(keys::orphan(inode), store::encode(&orphan)?);
         self.counters.orphans += 1;

@@ -14,8 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use dfs_common::units::GROWTH_BYTES;
 use dfs_common::wire::namespace::{Caller, NamespaceOp};
 use dfs_common::{
-    Account, ErrorCode, InodeId, KekVersion, Owner, Quota, Reason, SessionId, VolumeChange, VolumeId, VolumeLimits,
-    VolumeUsage,
+    Account, InodeId, KekVersion, Owner, Quota, SessionId, VolumeChange, VolumeId, VolumeLimits, VolumeUsage,
 };
 
 use crate::inode_allowances;
@@ -65,18 +64,14 @@ enum Refusal {
     Between(VolumeId, VolumeId),
 }
 
-impl Reason for Refusal {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::TooManyBytes(..) | Self::TooManyInodes(..) | Self::OverQuota(..) => ErrorCode::QuotaExceeded,
-            Self::TooManyAllowances(_) => ErrorCode::Overloaded,
-            Self::Nested { .. } | Self::NoVolume(_) | Self::TooManyRecorded => ErrorCode::InvalidArgument,
-            Self::Uncounted(_) => ErrorCode::NotSupported,
-            Self::NotEmpty(_) => ErrorCode::NotEmpty,
-            Self::Between(..) => ErrorCode::OtherVolume,
-        }
-    }
-}
+dfs_common::error_code!(Refusal {
+    TooManyBytes | TooManyInodes | OverQuota => QuotaExceeded,
+    TooManyAllowances => Overloaded,
+    Nested | NoVolume | TooManyRecorded => InvalidArgument,
+    Uncounted => NotSupported,
+    NotEmpty => NotEmpty,
+    Between => OtherVolume,
+});
 
 /// Who makes a change, and whether the data that it records exists already.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,11 +1,12 @@
 //! How a node fails, how bad that is, and what protects against it.
 
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, schemars::JsonSchema, strum::Display,
+)]
 #[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase")]
 pub enum FailureClass {
     /// It answers wrongly: it lies, or its disk or memory returns other data than was written.
     Byzantine,
@@ -56,15 +57,5 @@ impl FailureClass {
             Self::Crash => "primary and backups",
             Self::Omission => "retry",
         }
-    }
-}
-
-impl fmt::Display for FailureClass {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            Self::Byzantine => "byzantine",
-            Self::Crash => "crash",
-            Self::Omission => "omission",
-        })
     }
 }

@@ -1,21 +1,23 @@
 //! Nodes that do something together, and how many of them may fail until it stops.
 
 use std::collections::BTreeSet;
-use std::fmt;
 
 use dfs_chain::{ChainEvent, next_chain};
 use dfs_common::{ChainId, ChainInfo, Level, Rest, StorageId};
 use serde::Serialize;
 
 /// What a failure does, the mildest first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, schemars::JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, schemars::JsonSchema, derive_more::Display)]
 #[serde(rename_all = "kebab-case")]
 pub enum Impact {
     /// Data can be read. Writes wait until another replica is in sync.
+    #[display("writes wait")]
     WritesWait,
     /// Data can be neither read nor written.
+    #[display("no data can be read or written")]
     Unreadable,
     /// The service, or the metadata group, does not answer.
+    #[display("halts")]
     Halts,
 }
 
@@ -30,16 +32,6 @@ impl Impact {
         } else {
             None
         }
-    }
-}
-
-impl fmt::Display for Impact {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::WritesWait => "writes wait",
-            Self::Unreadable => "no data can be read or written",
-            Self::Halts => "halts",
-        })
     }
 }
 

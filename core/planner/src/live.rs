@@ -73,7 +73,7 @@ fn names(status: &ClusterStatus) -> impl Iterator<Item = (NodeName, SocketAddr)>
 }
 
 /// What is wrong with a key server, and whether it counts towards its group's majority.
-fn key_server(status: &ClusterStatus, id: MetaId) -> (Known, bool) {
+fn key_server(status: &ClusterStatus, id: MetaId) -> (NodeFacts, bool) {
     let name = NodeName::new(Role::Keys, id.0);
     let last = status
         .key_servers
@@ -93,14 +93,8 @@ fn key_server(status: &ClusterStatus, id: MetaId) -> (Known, bool) {
         signs.push((FailureClass::Omission, format!("cannot use its wrapper: {fault}")));
     }
     // Mounts keep the keys that they have fetched.
-    (
-        Known {
-            name,
-            through: 0.0,
-            signs,
-        },
-        is_up,
-    )
+    let through = 0.0;
+    (NodeFacts { name, through, signs }, is_up)
 }
 
 /// The cluster's nodes and what they do together. Its racks are the sites, racks or machines.
@@ -131,7 +125,7 @@ pub fn system(status: &ClusterStatus) -> System {
 }
 
 /// What the status tells about one node.
-struct Known {
+struct NodeFacts {
     name: NodeName,
     /// The share of all requests that pass through it.
     through: f64,
@@ -171,7 +165,7 @@ pub fn nodes(status: &ClusterStatus, system: &System, cpu: &BTreeMap<NodeName, S
     live.collect()
 }
 
-fn load(node: &Known, measured: Option<Share>) -> (Share, LoadSource) {
+fn load(node: &NodeFacts, measured: Option<Share>) -> (Share, LoadSource) {
     if !node.signs.is_empty() {
         (Share::ALL, LoadSource::Signs)
     } else if let Some(cpu) = measured {
@@ -181,7 +175,7 @@ fn load(node: &Known, measured: Option<Share>) -> (Share, LoadSource) {
     }
 }
 
-fn meta_server(status: &ClusterStatus, id: MetaId, server: &MetaStatus) -> Known {
+fn meta_server(status: &ClusterStatus, id: MetaId, server: &MetaStatus) -> NodeFacts {
     let mut signs = Vec::new();
     if status.banned.iter().any(|ban| ban.server == id) {
         signs.push((
@@ -194,7 +188,7 @@ fn meta_server(status: &ClusterStatus, id: MetaId, server: &MetaStatus) -> Known
     if server.room.is_some_and(|room| room.is_low()) {
         signs.push((FailureClass::Omission, "its disk is nearly full".to_owned()));
     }
-    Known {
+    NodeFacts {
         name: id.into(),
         // The leader answers all requests.
         through: if status.leader == Some(id) { 1.0 } else { 0.0 },
@@ -202,7 +196,7 @@ fn meta_server(status: &ClusterStatus, id: MetaId, server: &MetaStatus) -> Known
     }
 }
 
-fn storage_node(status: &ClusterStatus, id: StorageId, node: &StorageStatus) -> Known {
+fn storage_node(status: &ClusterStatus, id: StorageId, node: &StorageStatus) -> NodeFacts {
     let states: Vec<MemberState> = status
         .routing
         .chains
@@ -235,7 +229,7 @@ fn storage_node(status: &ClusterStatus, id: StorageId, node: &StorageStatus) -> 
     if let Some(short) = node.short {
         signs.push((FailureClass::Omission, format!("has run out of {short}")));
     }
-    Known {
+    NodeFacts {
         name: id.into(),
         // A write passes through every member of its chain.
         through: states.len() as f64 / status.routing.chains.len().max(1) as f64,

@@ -37,10 +37,8 @@ impl Deployment {
     /// suffice, so the nodes themselves must be better.
     #[must_use]
     pub fn for_target(failure: FailureClass, node: Availability, target: Availability) -> Option<Self> {
-        let deployments = (1..=MAX_TOLERATED).map(|tolerated| Self::new(failure, tolerated));
-        deployments
-            .into_iter()
-            .find(|deployment| deployment.availability(node).meets(target))
+        let mut deployments = (1..=MAX_TOLERATED).map(|tolerated| Self::new(failure, tolerated));
+        deployments.find(|deployment| deployment.availability(node).meets(target))
     }
 
     /// With nodes that fail independently, and each repaired at once.

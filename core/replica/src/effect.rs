@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::storage::{InstallPart, Mutation, Origin, StorageRequest, StorageResponse};
-use dfs_common::{ChunkId, ChunkVersion, Epoch, Error, ErrorCode, Reason, Rest, StorageId};
+use dfs_common::{ChunkId, ChunkVersion, Epoch, Error, Rest, StorageId};
 
 use super::types::{Answer, Input, Ticket, WaiterId};
 
@@ -179,11 +179,7 @@ impl Then {
 #[error("a neighbour answered with {0:?}")]
 struct OtherAnswer(StorageResponse);
 
-impl Reason for OtherAnswer {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::BadMessage
-    }
-}
+dfs_common::error_code!(OtherAnswer => BadMessage);
 
 /// Extracts a response's content, if the response has the type that belongs to the request.
 ///

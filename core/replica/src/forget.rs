@@ -19,7 +19,7 @@ use std::collections::BTreeSet;
 use dfs_common::{Error, Level, MemberState};
 
 use super::effect::{Effect, StoreWork};
-use super::state::{Asker, PredecessorSync, Purpose, ReplicaCore, Role, Successor, Tombstones};
+use super::state::{PredecessorSync, Purpose, ReplicaCore, Role, Successor, SyncOrigin, Tombstones};
 use super::types::{Now, Sender, StoreView};
 
 /// Pause after a round that reached its limit.
@@ -61,7 +61,7 @@ impl ReplicaCore {
             self.forgetting.next_ms = now.ms.saturating_add(self.forgetting.every_ms);
             return;
         }
-        let job = self.add_forgetting_sync(Asker::Forget, durable);
+        let job = self.add_forgetting_sync(SyncOrigin::Forget, durable);
         if !self.syncs.contains_key(&job) {
             // Too many syncs are in progress.
             self.forgetting.next_ms = now.ms.saturating_add(self.forgetting.every_ms);

@@ -12,7 +12,7 @@ use dfs_common::{ChunkId, ChunkVersion};
 /// Maximum number of chunks in one inventory message, and of this member's in one step.
 pub(super) const INVENTORY_CHUNKS: usize = 4_096;
 
-type Listed = Vec<(ChunkId, ChunkVersion)>;
+type ChunkVersions = Vec<(ChunkId, ChunkVersion)>;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Inventory {
@@ -35,7 +35,7 @@ impl Inventory {
     }
 
     /// Takes a page, and whether the successor has no further chunks.
-    pub(super) fn add(&mut self, (mut chunks, end): (Listed, bool)) {
+    pub(super) fn add(&mut self, (mut chunks, end): (ChunkVersions, bool)) {
         chunks.retain(|&(chunk, _)| Some(chunk) > self.last);
         // A page that makes no progress ends the listing, even if it claims that there is more.
         // Otherwise this could loop forever.
@@ -47,7 +47,11 @@ impl Inventory {
     /// Compares as far as both lists reach. `ours` is the page after [`Self::compared`], and
     /// `pending` has the chunks with mutations in progress. Returns the chunks to copy or drop, and
     /// whether that was all.
-    pub(super) fn compare<P>(&mut self, mut ours: Listed, pending: &BTreeMap<ChunkId, P>) -> (Vec<ChunkId>, bool) {
+    pub(super) fn compare<P>(
+        &mut self,
+        mut ours: ChunkVersions,
+        pending: &BTreeMap<ChunkId, P>,
+    ) -> (Vec<ChunkId>, bool) {
         let ends = [
             ours.get(INVENTORY_CHUNKS - 1).map(|&(chunk, _)| chunk),
             self.theirs.keys().nth(INVENTORY_CHUNKS).copied(),
@@ -99,7 +103,7 @@ mod tests {
             .collect()
     }
 
-    fn page(store: &BTreeMap<ChunkId, ChunkVersion>, after: Option<ChunkId>) -> Listed {
+    fn page(store: &BTreeMap<ChunkId, ChunkVersion>, after: Option<ChunkId>) -> ChunkVersions {
         let later = store.iter().filter(|(chunk, _)| Some(**chunk) > after);
         later
             .take(INVENTORY_CHUNKS)

@@ -150,17 +150,14 @@ impl ReplicaCore {
             return;
         };
         let queue = self.queues.get(&chunk);
-        let mut released = Vec::new();
-        reads.retain(|read| {
+        let waits = |read: &WaitingRead| {
             // An entry that has left the queue is stable.
-            let wait = queue
+            queue
                 .and_then(|queue| queue.entries.iter().find(|entry| entry.version == read.version))
-                .is_some_and(|entry| !read.need.is_met(entry));
-            if !wait {
-                released.push(read.waiter);
-            }
-            wait
-        });
+                .is_some_and(|entry| !read.need.is_met(entry))
+        };
+        let released = reads.extract_if(.., |read| !waits(read));
+        let released: Vec<_> = released.map(|read| read.waiter).collect();
         if reads.is_empty() {
             self.reads.remove(&chunk);
         }
@@ -175,13 +172,8 @@ impl ReplicaCore {
     pub(super) fn expire_reads(&mut self, now: Now) {
         let mut expired = Vec::new();
         self.reads.retain(|_, reads| {
-            reads.retain(|read| {
-                let wait = read.until_ms > now.ms;
-                if !wait {
-                    expired.push(read.waiter);
-                }
-                wait
-            });
+            let overdue = reads.extract_if(.., |read| read.until_ms <= now.ms);
+            expired.extend(overdue.map(|read| read.waiter));
             !reads.is_empty()
         });
         for waiter in expired {

@@ -2,10 +2,9 @@
 
 use dfs_common::{ChainInfo, Error, MemberState, StorageId};
 
-use super::effect::Effect;
 use super::pending::{Downstream, Local, Waiter};
 use super::session::Resync;
-use super::state::{Purpose, ReplicaCore, Resting, Role, Successor};
+use super::state::{Purpose, ReplicaCore, RestState, Role, Successor};
 use super::types::{Now, StoreView};
 
 impl ReplicaCore {
@@ -47,7 +46,7 @@ impl ReplicaCore {
         self.refuse_ranges(&stale);
         self.session = None;
         self.settling = None;
-        self.resting = Resting::begin(now);
+        self.resting = RestState::begin(now);
         self.forgetting.begin_anew(now);
         self.unreported.clear();
         self.intake.clear();
@@ -140,10 +139,7 @@ impl ReplicaCore {
                 }
                 for waiter in entry.waiters {
                     if let Waiter::Client(waiter) | Waiter::Predecessor(waiter) = waiter {
-                        self.effects.push(Effect::Answer {
-                            waiter,
-                            answer: Err(error.clone()),
-                        });
+                        self.refuse(waiter, error.clone());
                     }
                 }
             }

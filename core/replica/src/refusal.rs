@@ -3,8 +3,7 @@
 use std::fmt;
 
 use dfs_common::{
-    BlockIndex, ChainId, ChunkId, ChunkVersion, CutEpoch, DataId, Epoch, Error, ErrorCode, Level, Reason, SessionId,
-    StorageId,
+    BlockIndex, ChainId, ChunkId, ChunkVersion, CutEpoch, DataId, Epoch, Error, Level, SessionId, StorageId,
 };
 
 #[derive(Debug, thiserror::Error)]
@@ -137,37 +136,26 @@ pub(super) enum Refusal {
     CopyNotBegun { chunk: ChunkId, copied: ChunkVersion },
 }
 
-impl Reason for Refusal {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::StaleEpoch { .. } => ErrorCode::StaleEpoch,
-            Self::NotInPosition { .. } => ErrorCode::NotInChain,
-            Self::Faulty { .. } | Self::TwoHistories(_) => ErrorCode::Poisoned,
-            Self::NoLease(_) => ErrorCode::LeaseLost,
-            Self::SessionExpired(_) => ErrorCode::SessionExpired,
-            Self::TooFewToWrite { .. } | Self::TooFewToRead { .. } => ErrorCode::TooFewReplicas,
-            Self::Behind { .. } => ErrorCode::Behind,
-            Self::UnsyncedLost { .. } => ErrorCode::UnsyncedLost,
-            Self::Removed(_) | Self::SnapshotGone => ErrorCode::StaleInode,
-            Self::RemovalByClient => ErrorCode::BadMessage,
-            Self::StaleCut { .. } => ErrorCode::StaleCut,
-            Self::BlockChanged { .. } | Self::CutMeanwhile { .. } => ErrorCode::ConditionFailed,
-            Self::MemberFull { .. } | Self::HeadFull { .. } => ErrorCode::NoSpace,
-            Self::Reconfiguring(_)
-            | Self::TooManyMutations { .. }
-            | Self::TooManyReads { .. }
-            | Self::TooManySyncs { .. }
-            | Self::TooManyRanges { .. }
-            | Self::ChunkBusy(_)
-            | Self::EndInFlight { .. } => ErrorCode::Overloaded,
-            Self::ReadTimedOut { .. } => ErrorCode::Timeout,
-            Self::NotInSync(_) => ErrorCode::NeedsResync,
-            Self::OutOfOrder { .. } | Self::BeingWritten(_) | Self::CopyTooOld { .. } | Self::CopyNotBegun { .. } => {
-                ErrorCode::OutOfOrder
-            }
-        }
-    }
-}
+dfs_common::error_code!(Refusal {
+    StaleEpoch => StaleEpoch,
+    NotInPosition => NotInChain,
+    Faulty | TwoHistories => Poisoned,
+    NoLease => LeaseLost,
+    SessionExpired => SessionExpired,
+    TooFewToWrite | TooFewToRead => TooFewReplicas,
+    Behind => Behind,
+    UnsyncedLost => UnsyncedLost,
+    Removed | SnapshotGone => StaleInode,
+    RemovalByClient => BadMessage,
+    StaleCut => StaleCut,
+    BlockChanged | CutMeanwhile => ConditionFailed,
+    MemberFull | HeadFull => NoSpace,
+    Reconfiguring | TooManyMutations | TooManyReads | TooManySyncs | TooManyRanges | ChunkBusy
+    | EndInFlight => Overloaded,
+    ReadTimedOut => Timeout,
+    NotInSync => NeedsResync,
+    OutOfOrder | BeingWritten | CopyTooOld | CopyNotBegun => OutOfOrder,
+});
 
 /// A position in a chain that a request relies on.
 #[derive(Clone, Copy, Debug)]

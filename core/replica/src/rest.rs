@@ -18,7 +18,7 @@ use dfs_common::planted::{self, Bug};
 use dfs_common::{Level, Rest};
 
 use super::effect::{Effect, Report};
-use super::state::{Asker, ReplicaCore, Role, Successor};
+use super::state::{ReplicaCore, Role, Successor, SyncOrigin};
 use super::types::Now;
 
 /// How long a chain must be idle before it rests.
@@ -102,6 +102,6 @@ impl ReplicaCore {
     }
 
     fn start_flush(&mut self) -> u64 {
-        self.add_sync(Asker::Rest, Level::All, std::collections::BTreeSet::new())
+        self.add_sync(SyncOrigin::Rest, Level::All, std::collections::BTreeSet::new())
     }
 }

@@ -12,7 +12,7 @@ use dfs_common::planted::{self, Bug};
 use dfs_common::{Error, Level};
 
 use super::effect::{Effect, Report};
-use super::state::{Purpose, ReplicaCore, Role, Settling, Successor};
+use super::state::{Purpose, ReplicaCore, Role, Settlement, Successor};
 use super::sync::RETRY_MS;
 
 impl ReplicaCore {
@@ -29,7 +29,7 @@ impl ReplicaCore {
         if !unsettled || !successor {
             return;
         }
-        self.settling = Some(Settling {
+        self.settling = Some(Settlement {
             left: self
                 .queues
                 .iter()

@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use dfs_common::units::{BLOCK_SIZE_BYTES, MAX_CHUNK_BLOCKS, MAX_PAYLOAD_SIZE_BYTES, SEAL_SIZE_BYTES};
 use dfs_common::wire::storage::Mutation;
-use dfs_common::{BlockIndex, ChunkVersion, ErrorCode, Reason};
+use dfs_common::{BlockIndex, ChunkVersion};
 
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Malformed {
+pub(super) enum ShapeError {
     #[error("a write of {blocks} blocks from {first} is outside a chunk")]
     WriteOutside { blocks: u32, first: BlockIndex },
     #[error("a last block of {0} bytes")]
@@ -30,14 +30,10 @@ pub(super) enum Malformed {
     },
 }
 
-impl Reason for Malformed {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::BadMessage
-    }
-}
+dfs_common::error_code!(ShapeError => BadMessage);
 
 /// Checks that the mutation is well-formed and that its payload has the length that this implies.
-pub(super) fn check_shape(mutation: &Mutation, payload: &Bytes) -> Result<(), Malformed> {
+pub(super) fn check_shape(mutation: &Mutation, payload: &Bytes) -> Result<(), ShapeError> {
     match *mutation {
         Mutation::Write {
             first,
@@ -46,17 +42,17 @@ pub(super) fn check_shape(mutation: &Mutation, payload: &Bytes) -> Result<(), Ma
             ref conditions,
         } => {
             if blocks == 0 || !is_in_chunk(first, blocks) {
-                return Err(Malformed::WriteOutside { blocks, first });
+                return Err(ShapeError::WriteOutside { blocks, first });
             }
             if last_length_bytes == 0 || last_length_bytes as usize > BLOCK_SIZE_BYTES {
-                return Err(Malformed::LastBlock(last_length_bytes));
+                return Err(ShapeError::LastBlock(last_length_bytes));
             }
             let size_bytes = blocks as usize * SEAL_SIZE_BYTES
                 + (blocks as usize - 1) * BLOCK_SIZE_BYTES
                 + last_length_bytes as usize;
             let payload_bytes = payload.len();
             if size_bytes != payload_bytes || size_bytes > MAX_PAYLOAD_SIZE_BYTES {
-                return Err(Malformed::PayloadSize {
+                return Err(ShapeError::PayloadSize {
                     blocks,
                     size_bytes,
                     payload_bytes,
@@ -64,18 +60,18 @@ pub(super) fn check_shape(mutation: &Mutation, payload: &Bytes) -> Result<(), Ma
             }
             let conditions = conditions.len();
             if conditions > blocks as usize {
-                return Err(Malformed::Conditions { conditions, blocks });
+                return Err(ShapeError::Conditions { conditions, blocks });
             }
             Ok(())
         }
         Mutation::Punch { .. } | Mutation::Remove if !payload.is_empty() => {
-            Err(Malformed::NeedlessPayload(payload.len()))
+            Err(ShapeError::NeedlessPayload(payload.len()))
         }
         // A truncation at the end of the largest chunk removes nothing.
         Mutation::Punch { first, blocks }
             if !is_in_chunk(first, blocks) || (blocks == 0 && first.0 < MAX_CHUNK_BLOCKS) =>
         {
-            Err(Malformed::HoleOutside { blocks, first })
+            Err(ShapeError::HoleOutside { blocks, first })
         }
         Mutation::Punch { .. } | Mutation::Remove => Ok(()),
     }
@@ -86,9 +82,9 @@ fn is_in_chunk(first: BlockIndex, blocks: u32) -> bool {
 }
 
 /// Checks that a head could have assigned this pair of versions.
-pub(super) fn check_versions(before: ChunkVersion, version: ChunkVersion) -> Result<(), Malformed> {
+pub(super) fn check_versions(before: ChunkVersion, version: ChunkVersion) -> Result<(), ShapeError> {
     if version > before && version.counter == before.counter.wrapping_add(1) {
         return Ok(());
     }
-    Err(Malformed::Versions { before, version })
+    Err(ShapeError::Versions { before, version })
 }

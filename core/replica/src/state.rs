@@ -86,7 +86,7 @@ pub(super) struct WaitingRead {
 
 /// Who asked for a sync.
 #[derive(Clone, Debug)]
-pub(super) enum Asker {
+pub(super) enum SyncOrigin {
     /// A client. Its answer needs the lease, and as many serving members as this level asks for.
     Client(WaiterId, StorageResponse, Level),
     Predecessor(WaiterId),
@@ -98,7 +98,7 @@ pub(super) enum Asker {
 
 #[derive(Clone, Debug)]
 pub(super) struct SyncJob {
-    pub(super) asker: Asker,
+    pub(super) asker: SyncOrigin,
     /// How many members it reaches.
     pub(super) level: Level,
     /// Mutations that must be on enough members before the stores are synced.
@@ -123,7 +123,7 @@ pub(super) struct RangeJob {
 
 /// What must happen before this head reports that the second member is complete (`settle`).
 #[derive(Clone, Debug)]
-pub(super) struct Settling {
+pub(super) struct Settlement {
     /// Mutations that the successor may lack.
     pub(super) left: BTreeSet<(ChunkId, ChunkVersion)>,
     pub(super) flushing: bool,
@@ -131,7 +131,7 @@ pub(super) struct Settling {
 
 /// Whether the chain rests, as far as this head has reported it (`rest`).
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Resting {
+pub(super) struct RestState {
     /// The last state that this head reported in this epoch.
     pub(super) reported: Rest,
     pub(super) quiet_since_ms: u64,
@@ -139,7 +139,7 @@ pub(super) struct Resting {
     pub(super) flush: Option<u64>,
 }
 
-impl Resting {
+impl RestState {
     pub(super) const fn begin(now: Now) -> Self {
         Self {
             reported: Rest(0),
@@ -161,7 +161,7 @@ pub(super) struct PredecessorSync {
 
 /// The rounds in which this head forgets tombstones (`forget`).
 #[derive(Clone, Debug)]
-pub(super) struct Forgetting {
+pub(super) struct TombstoneRounds {
     pub(super) next_ms: u64,
     pub(super) every_ms: u64,
     /// Tombstones that are on every member's disk, in this epoch.
@@ -170,7 +170,7 @@ pub(super) struct Forgetting {
     pub(super) round: Option<(u64, Tombstones)>,
 }
 
-impl Forgetting {
+impl TombstoneRounds {
     const fn new(every_ms: u64) -> Self {
         Self {
             next_ms: 0,
@@ -222,9 +222,9 @@ pub struct ReplicaCore {
     pub(super) ranges: BTreeMap<u64, RangeJob>,
     pub(super) session: Option<Resync>,
     pub(super) intake: Intake,
-    pub(super) settling: Option<Settling>,
-    pub(super) resting: Resting,
-    pub(super) forgetting: Forgetting,
+    pub(super) settling: Option<Settlement>,
+    pub(super) resting: RestState,
+    pub(super) forgetting: TombstoneRounds,
     pub(super) unreported: UnreportedStable,
     pub(super) fault: Option<String>,
     pub(super) effects: Vec<Effect>,
@@ -251,8 +251,8 @@ impl ReplicaCore {
             session: None,
             intake: Intake::default(),
             settling: None,
-            resting: Resting::default(),
-            forgetting: Forgetting::new(FORGET_EVERY_MS),
+            resting: RestState::default(),
+            forgetting: TombstoneRounds::new(FORGET_EVERY_MS),
             unreported: UnreportedStable::default(),
             fault: None,
             effects: Vec::new(),
@@ -262,7 +262,7 @@ impl ReplicaCore {
     /// Sets the time between two rounds of forgetting tombstones.
     #[must_use]
     pub fn forgetting_every(mut self, ms: u64) -> Self {
-        self.forgetting = Forgetting::new(ms);
+        self.forgetting = TombstoneRounds::new(ms);
         self
     }
 

@@ -15,7 +15,7 @@ use dfs_common::{ChunkId, ChunkVersion, Epoch, Error, Level, SessionId, StorageI
 use super::effect::{Effect, Message, StoreWork, Then};
 use super::refusal::Refusal;
 use super::session::Resync;
-use super::state::{Asker, Purpose, ReplicaCore, Role, Successor, SyncJob, Tombstones};
+use super::state::{Purpose, ReplicaCore, Role, Successor, SyncJob, SyncOrigin, Tombstones};
 use super::types::{Answer, Now, Sender, StoreView, Ticket, WaiterId};
 
 pub(super) const RETRY_MS: u64 = 20;
@@ -67,7 +67,7 @@ impl ReplicaCore {
         match self.admit_predecessor(sender) {
             Ok(()) if !forget.is_empty() => self.forget_for_head(sender, level, forget),
             Ok(()) => {
-                self.add_sync(Asker::Predecessor(sender.waiter), level, BTreeSet::new());
+                self.add_sync(SyncOrigin::Predecessor(sender.waiter), level, BTreeSet::new());
             }
             Err(error) => self.refuse(sender.waiter, error),
         }
@@ -75,7 +75,7 @@ impl ReplicaCore {
 
     /// Starts a client's sync, at the head.
     pub(super) fn start_sync(&mut self, waiter: WaiterId, response: StorageResponse, level: Level) {
-        let asker = Asker::Client(waiter, response, level);
+        let asker = SyncOrigin::Client(waiter, response, level);
         let level = self.reach(level);
         let epoch = self.epoch();
         let first = if level == Level::One {
@@ -91,22 +91,27 @@ impl ReplicaCore {
         self.add_sync(asker, level, first);
     }
 
-    pub(super) fn add_sync(&mut self, asker: Asker, level: Level, first: BTreeSet<(ChunkId, ChunkVersion)>) -> u64 {
+    pub(super) fn add_sync(
+        &mut self,
+        asker: SyncOrigin,
+        level: Level,
+        first: BTreeSet<(ChunkId, ChunkVersion)>,
+    ) -> u64 {
         self.add_sync_that_drops(asker, level, first, Vec::new())
     }
 
     pub(super) fn add_predecessors_sync(&mut self, waiter: WaiterId, level: Level, forget: Tombstones) -> u64 {
-        self.add_sync_that_drops(Asker::Predecessor(waiter), level, BTreeSet::new(), forget)
+        self.add_sync_that_drops(SyncOrigin::Predecessor(waiter), level, BTreeSet::new(), forget)
     }
 
     /// Starts a sync of all stores. The members after this one first drop these tombstones.
-    pub(super) fn add_forgetting_sync(&mut self, asker: Asker, forget: Tombstones) -> u64 {
+    pub(super) fn add_forgetting_sync(&mut self, asker: SyncOrigin, forget: Tombstones) -> u64 {
         self.add_sync_that_drops(asker, Level::All, BTreeSet::new(), forget)
     }
 
     fn add_sync_that_drops(
         &mut self,
-        asker: Asker,
+        asker: SyncOrigin,
         level: Level,
         first: BTreeSet<(ChunkId, ChunkVersion)>,
         forget: Tombstones,
@@ -247,22 +252,22 @@ impl ReplicaCore {
             return;
         };
         match sync.asker {
-            Asker::Client(waiter, response, level) => {
+            SyncOrigin::Client(waiter, response, level) => {
                 let allowed = self.check_lease(now).and_then(|()| self.check_level(level));
                 self.answer(waiter, allowed.map(|()| Answer::Response(response)));
             }
-            Asker::Predecessor(waiter) => {
+            SyncOrigin::Predecessor(waiter) => {
                 self.answer(waiter, Ok(Answer::Response(StorageResponse::Synced)));
             }
-            Asker::Rest => self.all_flushed(job),
-            Asker::Forget => self.round_ended(now, job, sync.forget),
+            SyncOrigin::Rest => self.all_flushed(job),
+            SyncOrigin::Forget => self.round_ended(now, job, sync.forget),
         }
     }
 
-    fn refuse_sync(&mut self, asker: &Asker, error: &Error) {
+    fn refuse_sync(&mut self, asker: &SyncOrigin, error: &Error) {
         match *asker {
-            Asker::Client(waiter, ..) | Asker::Predecessor(waiter) => self.refuse(waiter, error.clone()),
-            Asker::Rest | Asker::Forget => {}
+            SyncOrigin::Client(waiter, ..) | SyncOrigin::Predecessor(waiter) => self.refuse(waiter, error.clone()),
+            SyncOrigin::Rest | SyncOrigin::Forget => {}
         }
     }
 

@@ -122,14 +122,7 @@ impl ReplicaCore {
     }
 
     pub(super) fn stage(&mut self, mut request: MutateRequest, payload: Bytes, place: Position, waiter: Waiter) {
-        let Position {
-            before,
-            version,
-            stamp,
-            everywhere,
-            generation,
-        } = place;
-        let chunk = request.chunk;
+        let (chunk, version) = (request.chunk, place.version);
         request.epoch = self.epoch();
         self.pending_count += 1;
         self.pending_bytes += payload.len();
@@ -137,11 +130,11 @@ impl ReplicaCore {
         self.queues.entry(chunk).or_default().entries.push_back(Entry {
             request,
             payload,
-            before,
+            before: place.before,
             version,
-            stamp,
-            everywhere,
-            generation,
+            stamp: place.stamp,
+            everywhere: place.everywhere,
+            generation: place.generation,
             local: Local::Staged,
             downstream: if standing == Standing::Held {
                 Downstream::Held
@@ -348,17 +341,14 @@ impl ReplicaCore {
         };
         for entry in queue.entries.iter_mut().filter(|entry| entry.version >= version) {
             entry.blocked = Some(error.clone());
-            let mut kept = Vec::new();
-            for waiter in std::mem::take(&mut entry.waiters) {
-                match waiter {
-                    Waiter::Client(waiter) | Waiter::Predecessor(waiter) => self.effects.push(Effect::Answer {
-                        waiter,
-                        answer: Err(error.clone()),
-                    }),
-                    Waiter::Range(_) => kept.push(waiter),
+            entry.waiters.retain(|waiter| match *waiter {
+                Waiter::Client(waiter) | Waiter::Predecessor(waiter) => {
+                    let answer = Err(error.clone());
+                    self.effects.push(Effect::Answer { waiter, answer });
+                    false
                 }
-            }
-            entry.waiters = kept;
+                Waiter::Range(_) => true,
+            });
         }
     }
 

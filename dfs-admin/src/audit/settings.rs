@@ -3,7 +3,6 @@
 use clap::{ArgAction, Args};
 use dfs_command::{Failure, Outcome};
 use dfs_common::quantity::{read_duration, read_size};
-use dfs_common::wire::audit::AuditSettings;
 use dfs_common::wire::feed::FeedChange;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -54,12 +53,7 @@ fn kept_bytes(text: &str) -> Result<u64, String> {
 }
 
 pub(crate) async fn settings(admin: &Admin, request: &AuditSettingsRequest) -> Outcome<AuditSettingsView> {
-    let &AuditSettingsRequest {
-        keep: keep_bytes,
-        days,
-        hosts,
-        writes,
-    } = request;
+    let (keep_bytes, hosts) = (request.keep, request.hosts);
     let client = admin.client().await?;
     let mut settings = client.audit_settings().await?;
     if hosts == Some(false) && settings.hosts && !client.feeds().await?.feeds.is_empty() {
@@ -68,24 +62,20 @@ pub(crate) async fn settings(admin: &Admin, request: &AuditSettingsRequest) -> O
         ));
     }
     if keep_bytes.is_some() || hosts.is_some() {
-        settings = AuditSettings {
-            keep_bytes: keep_bytes.unwrap_or(settings.keep_bytes),
-            hosts: hosts.unwrap_or(settings.hosts),
-        };
+        settings.keep_bytes = keep_bytes.unwrap_or(settings.keep_bytes);
+        settings.hosts = hosts.unwrap_or(settings.hosts);
         settings = client.set_audit(settings).await?;
     }
-    if let Some(days) = days {
+    if let Some(days) = request.days {
         client.set_audit_days(days).await?;
     }
-    if let Some(writes) = writes {
+    if let Some(writes) = request.writes {
         client.change_feed(FeedChange::RecordWrites(writes)).await?;
     }
-    let days = client.audit_days().await?;
-    let writes = client.feeds().await?.records_writes;
     Ok(AuditSettingsView {
         keep_bytes: settings.keep_bytes,
         hosts: settings.hosts,
-        days,
-        writes,
+        days: client.audit_days().await?,
+        writes: client.feeds().await?.records_writes,
     })
 }

@@ -92,13 +92,9 @@ pub async fn search(admin: &Admin, filter: &AuditSearch) -> Outcome<Vec<RecordVi
         return Err(Failure::usage("--since must be earlier than --until"));
     }
 
-    let (client, below) = match filter
-        .path
-        .as_ref()
-        .map(|path| Target::new(admin, path, Place::planned))
-        .transpose()?
-    {
-        Some(place) => {
+    let (client, below) = match &filter.path {
+        Some(path) => {
+            let place = Target::new(admin, path, Place::planned)?;
             let cluster = place.connect(Use::Read).await?;
             let below = place.path_in(&cluster).await?;
             (cluster.client, Some(below))

@@ -1,7 +1,6 @@
 //! The checkpoint of the audit trail that a majority of the metadata servers has signed.
 
 use std::collections::BTreeSet;
-use std::fmt;
 
 use dfs_audit::export::Header;
 use dfs_audit::{Head, Note, key_id};
@@ -9,9 +8,14 @@ use dfs_client::AdminClient;
 use dfs_command::{ClusterFile, Failure, Outcome, config};
 use dfs_common::{Error, ErrorCode, NodeName, Role};
 use dfs_crypto::Verifier;
+use itertools::Itertools;
 
 /// Too few servers have signed the same checkpoint.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "fewer than {needed} metadata servers have signed the same checkpoint ({}); try again when they run",
+    .refusals.iter().map(|refusal| &refusal.detail).join("; ")
+)]
 pub struct TooFew {
     needed: usize,
     refusals: Vec<Error>,
@@ -24,20 +28,6 @@ impl TooFew {
     }
 }
 
-impl fmt::Display for TooFew {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let refusals: Vec<&str> = self.refusals.iter().map(|refusal| refusal.detail.as_str()).collect();
-        write!(
-            f,
-            "fewer than {} metadata servers have signed the same checkpoint ({}); try again when they run",
-            self.needed,
-            refusals.join("; ")
-        )
-    }
-}
-
-impl std::error::Error for TooFew {}
-
 /// Makes a checkpoint of all records so far and has it signed. The caller checks the signatures
 /// with [`signers`], and sets the start if it exports records.
 ///
@@ -47,15 +37,8 @@ pub async fn checkpoint(loaded: &ClusterFile, client: &AdminClient) -> Outcome<H
     let answers = client.audit_checkpoint().await?;
     let needed = answers.len() / 2 + 1;
     let mut notes: Vec<(Note, Vec<Vec<u8>>)> = Vec::new();
-    let mut refusals = Vec::new();
-    for (_, answer) in answers {
-        let signed = match answer {
-            Ok(signed) => signed,
-            Err(error) => {
-                refusals.push(error);
-                continue;
-            }
-        };
+    let (accepted, refusals): (Vec<_>, Vec<_>) = answers.into_iter().map(|(_, answer)| answer).partition_result();
+    for signed in accepted {
         let note: Note = signed.note.parse()?;
         match notes.iter_mut().find(|(other, _)| other.text == note.text) {
             Some((other, certificates)) => {
@@ -108,13 +91,8 @@ pub fn signers(header: &Header) -> Outcome<String> {
             header.servers
         )));
     }
-    let list: Vec<String> = names.iter().map(ToString::to_string).collect();
-    Ok(format!(
-        "{} of {} metadata servers ({})",
-        list.len(),
-        header.servers,
-        list.join(", ")
-    ))
+    let (count, list) = (names.len(), names.iter().join(", "));
+    Ok(format!("{count} of {} metadata servers ({list})", header.servers))
 }
 
 /// The head of an exported file, for a backup.

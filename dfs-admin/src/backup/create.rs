@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use clap::Args;
 use dfs_backup::format::Totals;
-use dfs_backup::{Backup, Base, Location, Made, Pruning, Repository};
+use dfs_backup::{Backup, BackupOutcome, Base, Location, Pruning, Repository};
+use dfs_client::AdminClient;
 use dfs_command::args::{plain, seconds_in};
 use dfs_command::{ClusterFile, Code, Failure, Outcome, moment};
 use dfs_common::snapshot::MadeBy;
@@ -198,10 +199,7 @@ impl BackupJob<'_> {
                 .or(before.and_then(|it| it.max_age_seconds)),
         };
         if before != Some(status) {
-            admin
-                .change_snapshots(SnapshotChange::NoteBackup(self.key.clone(), Some(status)))
-                .await
-                .map_err(Failure::plain)?;
+            apply(admin, SnapshotChange::NoteBackup(self.key.clone(), Some(status))).await?;
         }
         Ok(())
     }
@@ -235,7 +233,7 @@ impl BackupJob<'_> {
                 })
                 .ok()
         };
-        let Made { manifest, has_resumed } =
+        let BackupOutcome { manifest, has_resumed } =
             with_progress("backing up", tally, total, async { Ok(self.backup.run(header).await?) }).await?;
         let report = BackupReport {
             backup: BackupView::of(&manifest),
@@ -259,6 +257,10 @@ impl BackupJob<'_> {
     }
 }
 
+async fn apply(admin: &AdminClient, change: SnapshotChange) -> Outcome<()> {
+    admin.change_snapshots(change).await.map_err(Failure::plain)
+}
+
 pub(crate) async fn stop(admin: &Admin, BackupStop { path, to }: &BackupStop) -> Outcome<Receipt> {
     let (admin, path) = if let Ok(place) = Target::new(admin, path, Place::of_directory) {
         let cluster = place.connect(Use::Read).await?;
@@ -267,13 +269,11 @@ pub(crate) async fn stop(admin: &Admin, BackupStop { path, to }: &BackupStop) ->
     } else {
         (admin.client().await?, path.to_string_lossy().into_owned())
     };
-    let (prefix, key) = (
-        Backup::prefix(to, &path),
-        BackupKey {
-            url: to.to_string(),
-            path,
-        },
-    );
+    let prefix = Backup::prefix(to, &path);
+    let key = BackupKey {
+        url: to.to_string(),
+        path,
+    };
     if !admin.protection().await?.backups.contains_key(&key) {
         return Err(
             Failure::new(format!("the cluster knows of no backups of {} to {to}", key.path))
@@ -287,18 +287,12 @@ pub(crate) async fn stop(admin: &Admin, BackupStop { path, to }: &BackupStop) ->
         .filter(|it| it.made_by == MadeBy::Backup && it.name.as_str().starts_with(&prefix))
         .filter(|it| !it.is_held(moment::now()))
     {
-        admin
-            .change_snapshots(SnapshotChange::Remove(snapshot.id))
-            .await
-            .map_err(Failure::plain)?;
+        apply(&admin, SnapshotChange::Remove(snapshot.id)).await?;
     }
     let said = format!(
         "no more backups of {} to {to} are expected; the repository stays as it is",
         key.path
     );
-    admin
-        .change_snapshots(SnapshotChange::NoteBackup(key, None))
-        .await
-        .map_err(Failure::plain)?;
+    apply(&admin, SnapshotChange::NoteBackup(key, None)).await?;
     Ok(Receipt::new(said))
 }

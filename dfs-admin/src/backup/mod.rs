@@ -3,3 +3,5 @@
 pub mod create;
 pub mod problems;
 pub mod repository;
+
+pub mod restore;

@@ -28,33 +28,20 @@ pub async fn with_progress<T>(
     work: impl Future<Output = Outcome<T>>,
 ) -> Outcome<T> {
     let weight = |totals: Totals| totals.bytes.saturating_add(totals.entries.saturating_mul(ENTRY_BYTES));
-    let bar = if report::is_recorded() {
-        Some(total.map_or(0, weight))
+    let (total, stop) = if report::is_recorded() {
+        (Some(total.map_or(0, weight)), CancellationToken::new())
     } else {
-        total.filter(|_| std::io::stderr().is_terminal()).map(weight)
+        let is_terminal = std::io::stderr().is_terminal();
+        (total.filter(|_| is_terminal).map(weight), on_signal()?)
     };
-    let bar = bar.map(|total| (Progress::new(what), total));
-    let stop = if report::is_recorded() {
-        CancellationToken::new()
-    } else {
-        on_signal()?
-    };
+    let bar = total.map(|total| (Progress::new(what), total));
+    let every = if bar.is_some() { BAR_EVERY } else { LINE_EVERY };
+    let interrupted = || Failure::new("interrupted; run it again, a restore from a backup with --overwrite");
     let mut work = Box::pin(work);
     loop {
-        match stop
-            .run_until_cancelled(tokio::time::timeout(
-                if bar.is_some() { BAR_EVERY } else { LINE_EVERY },
-                &mut work,
-            ))
-            .await
-        {
-            None => {
-                return Err(Failure::new(
-                    "interrupted; run it again, a restore from a backup with --overwrite",
-                ));
-            }
-            Some(Ok(outcome)) => return outcome,
-            Some(Err(_)) => {}
+        let step = stop.run_until_cancelled(tokio::time::timeout(every, &mut work));
+        if let Ok(outcome) = step.await.ok_or_else(interrupted)? {
+            return outcome;
         }
         let done = tally.done();
         match &bar {

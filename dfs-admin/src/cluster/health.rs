@@ -4,7 +4,7 @@ use clap::Args;
 use dfs_command::args::seconds;
 use dfs_command::{Failure, Moment, Outcome, output};
 use dfs_common::time::write_seconds;
-use dfs_common::{HealthChange, HealthCode, HealthEvent};
+use dfs_common::{HealthChange, HealthCode};
 use dfs_health::{Finding, Health};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -85,17 +85,19 @@ pub(crate) async fn unmute(admin: &Admin, UnmuteRequest { code }: &UnmuteRequest
 
 pub async fn events(admin: &Admin, request: &EventsRequest) -> Outcome<Vec<EventView>> {
     let events = admin.client().await?.health_events(request.since.seconds_ago()).await?;
-    Ok(events.into_iter().map(EventView::from).collect())
+    let views = events.into_iter().map(|event| EventView {
+        time: output::utc(event.at),
+        change: event.change,
+        code: event.problem.code,
+        subject: event.problem.subject,
+        detail: event.problem.detail,
+    });
+    Ok(views.collect())
 }
 
-impl From<HealthEvent> for EventView {
-    fn from(event: HealthEvent) -> Self {
-        Self {
-            time: output::utc(event.at),
-            change: event.change,
-            code: event.problem.code,
-            subject: event.problem.subject,
-            detail: event.problem.detail,
-        }
+pub const fn change_name(change: HealthChange) -> &'static str {
+    match change {
+        HealthChange::Raised => "raised",
+        HealthChange::Cleared => "cleared",
     }
 }

@@ -1,6 +1,8 @@
 //! Servers, storage nodes, chains and sessions.
 
+pub mod chain;
 pub mod chunks;
+pub mod conflicts;
 pub mod health;
 pub mod node;
 pub mod resync;

@@ -8,7 +8,7 @@ use dfs_chain::way_out;
 use dfs_client::AdminClient;
 use dfs_command::{Failure, Outcome};
 use dfs_common::wire::meta::{ClusterStatus, NodeAction};
-use dfs_common::{ChainId, ChainInfo, ErrorCode, NodeName, Role, StorageId};
+use dfs_common::{ChainInfo, ErrorCode, NodeName, Role, StorageId};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -70,7 +70,7 @@ async fn send_action(admin: &Admin, node: StorageId, action: NodeAction, said: S
 
 pub(crate) async fn drain(admin: &Admin, NodeDrain { name, wait }: &NodeDrain) -> Outcome<Receipt> {
     let (node, client) = (storage(name)?, admin.client().await?);
-    let all = member_of(&client.status().await?, node).len();
+    let all = member_of(&client.status().await?, node).count();
     begin_drain(&client, node).await?;
     if !wait {
         return Ok(Receipt::new(format!(
@@ -78,7 +78,7 @@ pub(crate) async fn drain(admin: &Admin, NodeDrain { name, wait }: &NodeDrain) -
         )));
     }
     let progress = report::Progress::new(&format!("draining {name}"));
-    while let left @ 1.. = member_of(&client.status().await?, node).len() {
+    while let left @ 1.. = member_of(&client.status().await?, node).count() {
         progress.show(all.saturating_sub(left) as u64, all as u64);
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
@@ -93,18 +93,14 @@ pub(crate) async fn undrain(admin: &Admin, NodeRequest { name }: &NodeRequest) -
 }
 
 pub(crate) async fn maintenance(admin: &Admin, NodeMaintenance { name, end }: &NodeMaintenance) -> Outcome<Receipt> {
-    let (action, said) = if *end {
-        (
-            NodeAction::EndMaintenance,
-            format!("the maintenance of {name} has ended: other nodes may take its place again"),
-        )
-    } else {
-        let said = format!(
-            "no other node takes the place of {name} while it is down; when it is back: dfs node maintenance {name} --end"
-        );
-        (NodeAction::BeginMaintenance, said)
-    };
-    send_action(admin, storage(name)?, action, said).await
+    if *end {
+        let said = format!("the maintenance of {name} has ended: other nodes may take its place again");
+        return send_action(admin, storage(name)?, NodeAction::EndMaintenance, said).await;
+    }
+    let said = format!(
+        "no other node takes the place of {name} while it is down; when it is back: dfs node maintenance {name} --end"
+    );
+    send_action(admin, storage(name)?, NodeAction::BeginMaintenance, said).await
 }
 
 pub(crate) async fn remove(admin: &Admin, NodeRequest { name }: &NodeRequest) -> Outcome<Receipt> {
@@ -157,8 +153,7 @@ pub(crate) async fn accept_data_loss(admin: &Admin, request: &NodeRequest) -> Ou
     report::step(&format!(
         "the data that only {name} had is given up; its chains continue with older copies"
     ));
-    let member = |chain: &&ChainInfo| chain.state_of(node).is_some();
-    for chain in known.routing.chains.values().filter(member) {
+    for chain in member_of(&known, node) {
         if let Some(out) = way_out(chain) {
             report::step(&format!(
                 "chain {} comes back when {}",
@@ -170,22 +165,19 @@ pub(crate) async fn accept_data_loss(admin: &Admin, request: &NodeRequest) -> Ou
     Ok(Receipt::default())
 }
 
-async fn begin_drain(client: &dfs_client::AdminClient, node: StorageId) -> Outcome<()> {
+async fn begin_drain(client: &AdminClient, node: StorageId) -> Outcome<()> {
     let known = client.status().await?;
     // The group has better words for too few nodes.
     let has_spare = known.routing.nodes.len() > dfs_common::level::REPLICATION_TARGET;
     match dfs_health::lack_of_room(&known, &[node].into()).filter(|_| has_spare) {
-        Some(why) => Err(dfs_command::failure::Failure::new(why)),
+        Some(why) => Err(Failure::new(why)),
         None => Ok(client.administer(node, NodeAction::Drain).await?),
     }
 }
 
-fn member_of(status: &ClusterStatus, node: StorageId) -> Vec<ChainId> {
+fn member_of(status: &ClusterStatus, node: StorageId) -> impl Iterator<Item = &ChainInfo> {
     let chains = status.routing.chains.values();
-    chains
-        .filter(|chain| chain.state_of(node).is_some())
-        .map(|chain| chain.id)
-        .collect()
+    chains.filter(move |chain| chain.state_of(node).is_some())
 }
 
 #[derive(Debug, Serialize, JsonSchema)]
@@ -202,22 +194,20 @@ pub struct NodeView {
 
 pub(crate) async fn show(admin: &Admin, request: &NodeRequest) -> Outcome<NodeView> {
     let node = storage(&request.name)?;
-    let client: AdminClient = admin.client().await?;
-    let known = client.status().await?;
+    let known = admin.client().await?.status().await?;
     let name = storage_name(node);
     let (Some(info), Some(soft)) = (known.routing.nodes.get(&node), known.storage.get(&node)) else {
         return Err(Failure::new(format!("{name} is not in the cluster; see: dfs status")).because(ErrorCode::NotFound));
     };
-    let chains = member_of(&known, node);
     Ok(NodeView {
-        name: name.clone(),
+        name,
         machine: status::machine_of(&known, node.into()),
         address: info.address.to_string(),
         alive: info.alive,
         duty: status::duty(info.duty).to_owned(),
         used_bytes: soft.used_bytes,
         total_bytes: soft.total_bytes,
-        chains: chains.iter().map(|chain| chain.get()).collect(),
+        chains: member_of(&known, node).map(|chain| chain.id.get()).collect(),
     })
 }
 

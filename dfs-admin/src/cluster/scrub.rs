@@ -21,7 +21,7 @@ const LOOK: Duration = Duration::from_millis(200);
 /// Damage that is found at the end of a round is usually mended a moment later.
 const MEND_WITHIN: Duration = Duration::from_secs(10);
 
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, JsonSchema)]
 pub struct ScrubView {
     pub node: String,
     /// Why the node did not answer.
@@ -40,7 +40,7 @@ pub struct ScrubView {
     pub errors: Vec<DamageView>,
 }
 
-#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, JsonSchema)]
 pub struct DamageView {
     pub time: String,
     pub node: String,
@@ -101,10 +101,8 @@ fn error_view(node: StorageId, damage: &Damage) -> DamageView {
 }
 
 fn node_view(node: StorageId, report: dfs_common::Result<ScrubReport>) -> ScrubView {
-    let (report, unreachable) = match report {
-        Ok(report) => (report, None),
-        Err(error) => (ScrubReport::default(), Some(error.detail)),
-    };
+    let unreachable = report.as_ref().err().map(|error| error.detail.clone());
+    let report = report.unwrap_or_default();
     ScrubView {
         node: storage_name(node),
         unreachable,
@@ -182,20 +180,14 @@ async fn metadata(client: &AdminClient) -> Vec<ScrubView> {
     let mut views = Vec::new();
     for (server, found) in client.meta_damage().await {
         let node = NodeName::from(server).to_string();
-        let (found, unreachable) = match found {
-            Ok(found) => (found, None),
-            Err(error) => (Vec::new(), Some(error.detail)),
-        };
-        let errors = found.into_iter().map(|damage| DamageView {
+        let unreachable = found.as_ref().err().map(|error| error.detail.clone());
+        let errors = found.unwrap_or_default().into_iter().map(|damage| DamageView {
             time: utc(damage.at),
             node: node.clone(),
-            chain: None,
-            chunk: None,
-            data: None,
-            inode: None,
             found_by: "start",
             what: damage.what,
             outcome: "rebuilt".into(),
+            ..DamageView::default()
         });
         let errors: Vec<_> = errors.collect();
         let count = errors.len() as u64;
@@ -205,7 +197,7 @@ async fn metadata(client: &AdminClient) -> Vec<ScrubView> {
             found: count,
             mended: count,
             errors,
-            ..node_view(StorageId(0), Ok(ScrubReport::default()))
+            ..ScrubView::default()
         });
     }
     views

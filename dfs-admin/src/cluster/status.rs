@@ -33,7 +33,7 @@ pub struct StatusView {
     pub unreached: Option<dfs_common::Error>,
 }
 
-#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, JsonSchema)]
 pub struct MetaView {
     pub leader: Option<String>,
     pub term: u64,
@@ -43,7 +43,7 @@ pub struct MetaView {
     pub byzantine: bool,
 }
 
-#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, JsonSchema)]
 pub struct MetaMemberView {
     pub name: String,
     pub machine: Option<String>,
@@ -310,13 +310,10 @@ fn without_leader(loaded: &config::ClusterFile, answered: &BTreeSet<NodeName>, e
             findings.push(Finding::new(dfs_common::HealthCode::MetaDown, &name, detail, remedy));
         }
         members.push(MetaMemberView {
-            machine: None,
             name,
             address: address.to_string(),
             state: if is_down { "down" } else { "unknown" },
-            log_index: None,
-            used_bytes: None,
-            total_bytes: None,
+            ..MetaMemberView::default()
         });
     }
     StatusView {
@@ -324,11 +321,9 @@ fn without_leader(loaded: &config::ClusterFile, answered: &BTreeSet<NodeName>, e
         cluster: loaded.config.cluster.clone(),
         keys: Vec::new(),
         meta: MetaView {
-            leader: None,
-            term: 0,
-            log_index: 0,
             members,
             byzantine: loaded.config.byzantine,
+            ..MetaView::default()
         },
         storage: Vec::new(),
         chains: Vec::new(),

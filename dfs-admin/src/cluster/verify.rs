@@ -136,14 +136,8 @@ fn view(path: &Path, report: FileReport) -> FileView {
 
 /// The file, or every regular file of the directory.
 async fn files_below(place: &Target<'_>) -> Outcome<Vec<(PathBuf, InodeId)>> {
-    let (found, mut files) = (
-        place
-            .entry()
-            .await?
-            .ok_or(ErrorCode::NotFound.into())
-            .map_err(place.refused())?,
-        Vec::new(),
-    );
+    let found = place.entry().await?.ok_or(ErrorCode::NotFound.into());
+    let (found, mut files) = (found.map_err(place.refused())?, Vec::new());
     if found.is_file {
         files.push((place.path.clone(), found.inode));
     } else if !found.is_directory {

@@ -5,10 +5,11 @@ use Section::{
     Access, Administration, Backups, Durability, Encryption, Findings, Grants, Integrity, Refusals, Sessions, Trail,
 };
 use clap::ValueEnum;
-use serde::{Serialize, Serializer};
+use schemars::JsonSchema;
+use serde::Serialize;
 
 /// A part of the evidence.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Section {
     Access,
@@ -25,7 +26,8 @@ pub enum Section {
 }
 
 /// What an auditor checks a cluster against.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
 pub enum Framework {
     Gdpr,
     Soc2,
@@ -57,16 +59,6 @@ impl Framework {
             Self::Soc2 => "SOC 2",
             Self::Iso27001 => "ISO/IEC 27001:2022, Annex A",
         }
-    }
-}
-
-impl Serialize for Framework {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(match self {
-            Self::Gdpr => "gdpr",
-            Self::Soc2 => "soc2",
-            Self::Iso27001 => "iso27001",
-        })
     }
 }
 

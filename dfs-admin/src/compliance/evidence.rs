@@ -4,11 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dfs_command::output::{bytes, utc};
 use dfs_common::config::CipherLibrary;
-use dfs_common::{HealthChange, Level, NodeName, PrincipalName, Role, UserId};
+use dfs_common::{HealthChange, Level, NodeName, Role, UserId};
+use itertools::Itertools;
+use schemars::JsonSchema;
+use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 
 use super::controls::Section;
 use super::facts::{Excerpt, Facts};
+use crate::cluster::health::change_name;
 use crate::cluster::scrub::outcome_text;
 use crate::names::{meta_name, storage_name};
 use crate::namespace::access::{rule, verbs};
@@ -16,7 +20,7 @@ use crate::namespace::access::{rule, verbs};
 /// Findings in a report. The command beside them shows the others.
 const ROWS_MAX: usize = 200;
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub struct Evidence {
     pub section: Section,
     /// In a sentence or two.
@@ -26,10 +30,12 @@ pub struct Evidence {
     pub tables: Vec<Sheet>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, JsonSchema)]
 pub struct Sheet {
     pub title: &'static str,
+    #[schemars(skip)]
     pub columns: &'static [&'static str],
+    #[schemars(with = "Vec<BTreeMap<String, String>>")]
     pub rows: Vec<Vec<String>>,
     /// Older rows, which the command shows.
     pub omitted: usize,
@@ -38,23 +44,13 @@ pub struct Sheet {
 impl Serialize for Sheet {
     /// Each row is an object, so that programs need not count columns.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        #[derive(Serialize)]
-        struct NameOrId<'a> {
-            title: &'a str,
-            rows: Vec<BTreeMap<&'a str, &'a str>>,
-            omitted: usize,
-        }
-        let mut rows = Vec::with_capacity(self.rows.len());
-        for row in &self.rows {
-            let cells = row.iter().map(String::as_str);
-            rows.push(self.columns.iter().copied().zip(cells).collect());
-        }
-        NameOrId {
-            title: self.title,
-            rows,
-            omitted: self.omitted,
-        }
-        .serialize(serializer)
+        let rows = self.rows.iter().map(|row| self.columns.iter().zip(row).collect());
+        let rows: Vec<BTreeMap<_, _>> = rows.collect();
+        let mut sheet = serializer.serialize_struct("Sheet", 3)?;
+        sheet.serialize_field("title", self.title)?;
+        sheet.serialize_field("rows", &rows)?;
+        sheet.serialize_field("omitted", &self.omitted)?;
+        sheet.end()
     }
 }
 
@@ -94,19 +90,9 @@ fn records(title: &'static str, shown: &Excerpt) -> Sheet {
         let denied = view.denied.as_ref().map(|why| format!("refused: {why}"));
         let ended = view.session.filter(|_| view.action == "end-session");
         let ended = ended.map(|session| format!("session {session}"));
-        let detail: Vec<&str> = [&denied, &ended, &view.detail]
-            .into_iter()
-            .flatten()
-            .map(String::as_str)
-            .collect();
+        let detail = [&denied, &ended, &view.detail].into_iter().flatten().join("; ");
         let path = view.path.clone().unwrap_or_default();
-        vec![
-            view.time.clone(),
-            view.by.clone(),
-            view.action.clone(),
-            path,
-            detail.join("; "),
-        ]
+        vec![view.time.clone(), view.by.clone(), view.action.clone(), path, detail]
     });
     Sheet {
         omitted: shown.total - shown.views.len(),
@@ -140,11 +126,10 @@ fn access(facts: &Facts) -> Evidence {
 
 fn users(facts: &Facts) -> Sheet {
     let rows = facts.users.iter().map(|dfs_common::Principal { user, kind, .. }| {
-        let roles: Vec<&str> = user.roles.iter().map(PrincipalName::as_str).collect();
         let state = if user.disabled { "disabled" } else { "enabled" };
         vec![
             user.name.to_string(),
-            roles.join(", "),
+            user.roles.iter().join(", "),
             kind.map().map_or_else(
                 || user.uid.to_string(),
                 |map| format!("{}, and as a host {}", user.uid, map.uids),
@@ -320,12 +305,8 @@ fn encryption(facts: &Facts) -> Evidence {
 
 fn durability(facts: &Facts) -> Evidence {
     let table = &facts.status.routing;
-    let mut chains: BTreeMap<(usize, usize), usize> = BTreeMap::new();
-    for chain in table.chains.values() {
-        *chains
-            .entry((chain.serving().count(), chain.members.len()))
-            .or_default() += 1;
-    }
+    let replicas = table.chains.values().map(|it| (it.serving().count(), it.members.len()));
+    let chains: BTreeMap<_, _> = replicas.counts().into_iter().collect();
     let least = chains.keys().next().map_or(0, |(serving, _)| *serving);
     let rows = chains
         .iter()
@@ -421,14 +402,10 @@ fn findings(facts: &Facts) -> Evidence {
         .count();
     let omitted = facts.findings.len().saturating_sub(ROWS_MAX);
     let rows = facts.findings.iter().skip(omitted).map(|event| {
-        let change = match event.change {
-            HealthChange::Raised => "raised",
-            HealthChange::Cleared => "cleared",
-        };
         let problem = &event.problem;
         vec![
             utc(event.at),
-            change.to_owned(),
+            change_name(event.change).to_owned(),
             problem.code.to_string(),
             problem.detail.clone(),
         ]

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use dfs_audit::export::Header;
-use dfs_audit::{Continuity, Reached, Segment};
+use dfs_audit::{Continuity, Extent, Segment};
 use dfs_client::AdminClient;
 use dfs_command::{ClusterFile, Failure, Outcome, now};
 use dfs_common::config::CipherLibrary;
@@ -162,7 +162,7 @@ fn check(segments: &Segments, signed: &Header) -> Outcome<()> {
     let mut continuity = Continuity::new(None, &signed.checkpoint).map_err(|error| broken(error.to_string()))?;
     for segment in &segments.0 {
         let read = continuity.read(&Segment::read(segment)?);
-        if read.map_err(|error| broken(error.to_string()))? == Reached::Checkpoint {
+        if read.map_err(|error| broken(error.to_string()))? == Extent::Checkpoint {
             return Ok(());
         }
     }
@@ -170,33 +170,27 @@ fn check(segments: &Segments, signed: &Header) -> Outcome<()> {
 }
 
 async fn happened(client: &AdminClient, history: &History<'_>, all: &[NumberedRecord<'_>]) -> Outcome<Activity> {
-    let paths = &mut Paths::default();
+    let mut paths = Paths::default();
+    let mut excerpt = async |found: &[&NumberedRecord<'_>]| -> Outcome<Excerpt> {
+        let newest = &found[found.len().saturating_sub(RECORDS_MAX)..];
+        Ok(Excerpt {
+            views: views(client, &mut paths, newest, all).await?,
+            total: found.len(),
+        })
+    };
     Ok(Activity {
-        grants: shown(client, paths, &history.grants, all).await?,
-        keys: shown(client, paths, &history.keys, all).await?,
+        grants: excerpt(&history.grants).await?,
+        keys: excerpt(&history.keys).await?,
         inherited: history.inherited.len(),
         bits: history.bits,
         policies: history.policies,
-        administration: shown(client, paths, &history.administration, all).await?,
-        refusals: shown(client, paths, &history.refusals, all).await?,
+        administration: excerpt(&history.administration).await?,
+        refusals: excerpt(&history.refusals).await?,
         refusals_omitted: history.refusals_omitted,
         refused_to: by_actor(&history.refusals),
         sessions_opened: history.sessions_opened,
-        evictions: shown(client, paths, &history.evictions, all).await?,
+        evictions: excerpt(&history.evictions).await?,
         certificates: history.certificates.clone(),
-    })
-}
-
-async fn shown(
-    client: &AdminClient,
-    paths: &mut Paths,
-    found: &[&NumberedRecord<'_>],
-    all: &[NumberedRecord<'_>],
-) -> Outcome<Excerpt> {
-    let newest = &found[found.len().saturating_sub(RECORDS_MAX)..];
-    Ok(Excerpt {
-        views: views(client, paths, newest, all).await?,
-        total: found.len(),
     })
 }
 

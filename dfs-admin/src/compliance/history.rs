@@ -1,11 +1,11 @@
 //! Sorts the records of the audit trail by what they prove. Pure.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use dfs_audit::{Actor, Record};
 use dfs_common::{InodeId, NodeName, Role, SessionId, Timestamp};
+use itertools::Itertools;
 
 /// A record and its number.
 pub(crate) type NumberedRecord<'a> = (u64, Record<'a>);
@@ -119,11 +119,8 @@ fn owner_of_list(record: &Record<'_>) -> Option<InodeId> {
 
 /// How many records each actor has, those with the most first: `8 by user:bob, 1 by client-3/1000`.
 pub(crate) fn by_actor(records: &[&NumberedRecord<'_>]) -> String {
-    let mut counts: BTreeMap<Cow<'_, str>, usize> = BTreeMap::new();
-    for (_, record) in records {
-        *counts.entry(record.by.to_string().into()).or_default() += 1;
-    }
-    let mut counts: Vec<_> = counts.into_iter().collect();
+    let counts = records.iter().counts_by(|(_, record)| record.by.to_string());
+    let mut counts: Vec<_> = counts.into_iter().sorted().collect();
     counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
     let shown = counts.iter().take(ACTORS_SHOWN);
     let mut parts: Vec<String> = shown.map(|(actor, count)| format!("{count} by {actor}")).collect();

@@ -1,9 +1,11 @@
 //! The report as JSON and as Markdown. Pure.
 
-use std::fmt::Write;
+use std::fmt::{self, Write};
 
 use dfs_audit::witness::log_line;
 use dfs_command::output::utc;
+use itertools::Itertools;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::controls::{CONTROLS, Section};
@@ -12,7 +14,8 @@ use super::facts::Facts;
 use super::gaps::gaps;
 use crate::compliance::controls::Framework;
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "ComplianceReport")]
 pub struct Report {
     pub cluster: String,
     pub made: String,
@@ -25,7 +28,8 @@ pub struct Report {
 }
 
 /// A control, and one part of its evidence.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "ControlRow")]
 pub struct Row {
     pub framework: Framework,
     pub control: &'static str,
@@ -35,7 +39,7 @@ pub struct Row {
     pub command: &'static str,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub struct CheckpointView {
     pub records: u64,
     pub signed_by: String,
@@ -79,79 +83,60 @@ impl Report {
             evidence,
         }
     }
+}
 
-    pub fn markdown(&self) -> String {
-        let mut text = format!(
-            "# Compliance report\n\nCluster {}, from {} to {} (UTC), made at {}.\n",
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(
+            f,
+            "# Compliance report\n\nCluster {}, from {} to {} (UTC), made at {}.",
             self.cluster, self.since, self.until, self.made
-        );
+        )?;
         let mut last = None;
         for row in &self.controls {
             if last.replace(row.framework) != Some(row.framework) {
                 let head = "| Control | What the cluster did | Shown by |\n|---|---|---|";
-                add(&mut text, &format!("\n## {}\n\n{head}", row.framework.title()));
+                writeln!(f, "\n## {}\n\n{head}", row.framework.title())?;
             }
-            add(
-                &mut text,
-                &format!(
-                    "| {} {} | {} | `{}` |",
-                    row.control,
-                    row.title,
-                    cell(&row.done),
-                    row.command
-                ),
-            );
+            let done = cell(&row.done);
+            writeln!(f, "| {} {} | {done} | `{}` |", row.control, row.title, row.command)?;
         }
         for part in &self.evidence {
-            add(
-                &mut text,
-                &format!("\n## {}\n\n{}.", part.section.title(), cell(&part.summary)),
-            );
-            part.tables
-                .iter()
-                .for_each(|sheet| add_sheet(&mut text, sheet, part.command));
+            writeln!(f, "\n## {}\n\n{}.", part.section.title(), cell(&part.summary))?;
+            for sheet in &part.tables {
+                add_sheet(f, sheet, part.command)?;
+            }
         }
-        add(
-            &mut text,
-            &format!(
-                "\n## Checkpoint\n\nThe records in this report are among the first {} of the audit trail, for which {} have \
-                 signed the lines below. They have not signed the report itself. To check the records, export the trail, \
-                 and compare it with this file: `dfs audit verify TRAIL --witness REPORT`.\n\n```text\n\n{}\n```",
-                self.checkpoint.records, self.checkpoint.signed_by, self.checkpoint.note
-            ),
-        );
-        add(&mut text, "\n## Not covered\n");
-        self.not_covered
-            .iter()
-            .for_each(|gap| add(&mut text, &format!("- {gap}.")));
-        text
+        writeln!(
+            f,
+            "\n## Checkpoint\n\nThe records in this report are among the first {} of the audit trail, for which {} have \
+             signed the lines below. They have not signed the report itself. To check the records, export the trail, \
+             and compare it with this file: `dfs audit verify TRAIL --witness REPORT`.\n\n```text\n\n{}\n```",
+            self.checkpoint.records, self.checkpoint.signed_by, self.checkpoint.note
+        )?;
+        writeln!(f, "\n## Not covered\n")?;
+        self.not_covered.iter().try_for_each(|gap| writeln!(f, "- {gap}."))
     }
 }
 
-fn add(text: &mut String, line: &str) {
-    // Writing to a string cannot fail.
-    let _ = writeln!(text, "{line}");
-}
-
-fn add_sheet(text: &mut String, sheet: &Sheet, command: &str) {
+fn add_sheet(f: &mut dyn Write, sheet: &Sheet, command: &str) -> fmt::Result {
     if sheet.rows.is_empty() {
-        return;
+        return Ok(());
     }
     let rule = vec!["---"; sheet.columns.len()].join("|");
-    add(
-        text,
-        &format!("\n### {}\n\n| {} |\n|{rule}|", sheet.title, sheet.columns.join(" | ")),
-    );
+    writeln!(
+        f,
+        "\n### {}\n\n| {} |\n|{rule}|",
+        sheet.title,
+        sheet.columns.join(" | ")
+    )?;
     for row in &sheet.rows {
-        let cells: Vec<String> = row.iter().map(|value| cell(value)).collect();
-        add(text, &format!("| {} |", cells.join(" | ")));
+        writeln!(f, "| {} |", row.iter().map(|value| cell(value)).join(" | "))?;
     }
     if sheet.omitted > 0 {
-        add(
-            text,
-            &format!("\n{} older ones are left out; see: `{command}`", sheet.omitted),
-        );
+        writeln!(f, "\n{} older ones are left out; see: `{command}`", sheet.omitted)?;
     }
+    Ok(())
 }
 
 /// Text in which nothing counts as Markdown or HTML: users choose the names of files and mounts.
@@ -179,7 +164,7 @@ mod tests {
             omitted: 3,
         };
         let mut text = String::new();
-        add_sheet(&mut text, &sheet, "dfs audit tail");
+        add_sheet(&mut text, &sheet, "dfs audit tail").unwrap();
         let expected = "\n### Changes\n\n| by | path |\n|---|---|\n| alice | /a\\|b?\\<script>\\[x\\](y) |\n\n\
                         3 older ones are left out; see: `dfs audit tail`\n";
         assert_eq!(text, expected);

@@ -178,13 +178,8 @@ async fn wait(client: &AdminClient, volume: VolumeId, versions: &BTreeSet<KekVer
 
 /// The backups that administrators have made, and that may have one of these versions.
 async fn backups_with(client: &AdminClient, volume: VolumeId, versions: &BTreeSet<KekVersion>) -> Outcome<Vec<String>> {
-    let files = client
-        .key_backups(volume)
-        .await
-        .map_err(Failure::plain)?
-        .files
-        .into_iter();
-    let files = files.filter(|file| {
+    let backups = client.key_backups(volume).await.map_err(Failure::plain)?;
+    let files = backups.files.into_iter().filter(|file| {
         // Of former automatic backups, only one server's file is known.
         file.place.starts_with("keys:")
             || file
@@ -195,15 +190,6 @@ async fn backups_with(client: &AdminClient, volume: VolumeId, versions: &BTreeSe
     Ok(files
         .map(|file| format!("{} of {}", file.place, output::utc(file.at)))
         .collect())
-}
-
-async fn shred_volume(admin: &Admin, name: &str) -> Outcome<ShredEvidence> {
-    let (client, volume) = find_volume(admin, name, Use::Destroy).await?;
-    let retiring = client
-        .retire_keys(Retirement::ShredVolume(volume))
-        .await
-        .map_err(Failure::plain)?;
-    evidence(client, vec![format!("volume {name}")], [retiring].into()).await
 }
 
 async fn shred_files(admin: &Admin, paths: &[PathBuf]) -> Outcome<ShredEvidence> {
@@ -374,7 +360,12 @@ pub(crate) async fn shred(admin: &Admin, request: &ShredRequest) -> Outcome<Shre
         Some(name) if !request.yes => Err(Failure::usage(format!(
             "no file in volume {name} could ever be read again; to confirm that, add --yes"
         ))),
-        Some(name) => shred_volume(admin, name).await,
+        Some(name) => {
+            let (client, volume) = find_volume(admin, name, Use::Destroy).await?;
+            let retiring = client.retire_keys(Retirement::ShredVolume(volume)).await;
+            let retiring = [retiring.map_err(Failure::plain)?].into();
+            evidence(client, vec![format!("volume {name}")], retiring).await
+        }
         None => shred_files(admin, &request.paths).await,
     }
 }

@@ -10,10 +10,9 @@ use dfs_common::level::REPLICATION_TARGET;
 use dfs_common::wire::meta::{ClusterStatus, NodeAction};
 use dfs_common::{Duty, NodeName, Role, StorageId};
 
-use super::list::servers_in;
+use super::list::{DomainArgs, servers_in};
 use crate::admin::Admin;
 use crate::cluster::status;
-use crate::machine::list::DomainArgs;
 use crate::messages::Receipt;
 use crate::report;
 
@@ -63,7 +62,7 @@ pub(crate) async fn maintenance(admin: &Admin, request: &MachineMaintenance) -> 
     change(admin, &request.which, duty).await
 }
 
-fn nodes_among(known: &ClusterStatus, servers: &BTreeSet<NodeName>) -> BTreeSet<StorageId> {
+pub(super) fn nodes_among(known: &ClusterStatus, servers: &BTreeSet<NodeName>) -> BTreeSet<StorageId> {
     known
         .routing
         .nodes
@@ -83,12 +82,8 @@ async fn administer(client: &AdminClient, nodes: &BTreeSet<StorageId>, action: N
 pub(crate) async fn change(admin: &Admin, which: &DomainArgs, (action, said): DutyChange) -> Outcome<Receipt> {
     let client = admin.client().await?;
     let known = client.status().await?;
-    administer(
-        &client,
-        &nodes_among(&known, &servers_in(&known, &which.names)?),
-        action,
-    )
-    .await?;
+    let nodes = nodes_among(&known, &servers_in(&known, &which.names)?);
+    administer(&client, &nodes, action).await?;
     Ok(Receipt::new(format!("{}: {said}", which.names.join(", "))))
 }
 
@@ -110,14 +105,8 @@ pub(crate) async fn empty(admin: &Admin, arguments: &EmptyingRequest, goal: Goal
     check_rest(&known, &nodes, arguments)?;
     // First, because a machine that is forgotten cannot be named again.
     if goal == Goal::Removed && !known.key_addresses.is_empty() {
-        dismiss(
-            &client,
-            servers
-                .iter()
-                .filter_map(|&it| status::machine_of(&known, it))
-                .collect(),
-        )
-        .await?;
+        let machines = servers.iter().filter_map(|&it| status::machine_of(&known, it));
+        dismiss(&client, machines.collect()).await?;
     }
     if goal == Goal::Drained || arguments.force {
         administer(&client, &nodes, NodeAction::Drain).await?;
@@ -165,10 +154,8 @@ async fn wait(client: &AdminClient, nodes: &BTreeSet<StorageId>, goal: Goal, nam
         let listed = known.routing.nodes.keys().filter(|_| goal == Goal::Removed);
         members.chain(listed).filter(|node| nodes.contains(node)).count() as u64
     };
-    let (progress, all) = (
-        report::Progress::new(&format!("draining {names}")),
-        steps_left(client.status().await?),
-    );
+    let progress = report::Progress::new(&format!("draining {names}"));
+    let all = steps_left(client.status().await?);
     while let left @ 1.. = steps_left(client.status().await?) {
         progress.show(all.saturating_sub(left), all);
         tokio::time::sleep(Duration::from_millis(500)).await;

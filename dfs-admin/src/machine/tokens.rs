@@ -12,6 +12,7 @@ use dfs_common::wire::members::Confidential;
 use dfs_common::wire::meta::ClusterStatus;
 use dfs_common::{ErrorCode, MetaId, NodeName, Role};
 use dfs_crypto::key::fresh_secret;
+use itertools::Itertools;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -96,21 +97,12 @@ pub(crate) async fn replace(
     })?;
     let seat = seat_of(&known, name)?;
     let retires = seat.retires.iter().map(|&node| NodeName::from(node));
-    let roles: Vec<_> = seat
-        .servers
-        .iter()
-        .copied()
-        .chain(retires)
-        .map(|it| it.to_string())
-        .collect();
-    let silent: Vec<_> = dfs_health::silent_servers(&known)
-        .map(|(it, _)| it.to_string())
-        .collect();
-    let working: Vec<_> = roles.iter().filter(|it| !silent.contains(it)).cloned().collect();
+    let roles: Vec<_> = seat.servers.iter().copied().chain(retires).collect();
+    let silent: Vec<_> = dfs_health::silent_servers(&known).map(|(it, _)| it).collect();
+    let working = roles.iter().filter(|it| !silent.contains(it)).join(", ");
     if !working.is_empty() {
         report::note(&format!(
-            "these servers work, and a join with the token ends them where they are: {}",
-            working.join(", ")
+            "these servers work, and a join with the token ends them where they are: {working}"
         ));
         // Scripts were never asked.
         if !yes && admin.is_command() && std::io::stdin().is_terminal() {
@@ -126,7 +118,7 @@ pub(crate) async fn replace(
     report::note(&format!(
         "within {}, a machine can take over from {} with that; there: dfs join TOKEN {disks}",
         readable_seconds(token.seconds),
-        roles.join(", ")
+        roles.iter().join(", ")
     ));
     Ok(issued)
 }
@@ -178,18 +170,12 @@ fn seat_of(known: &ClusterStatus, name: &str) -> Outcome<Seat> {
     };
     all.extend(abandoned(known, &all, &homeless));
     let servers: BTreeSet<_> = all.iter().copied().filter(|it| it.role != Role::Storage).collect();
-    if servers.iter().map(|it| it.role).collect::<BTreeSet<_>>().len() < servers.len() {
+    if !servers.iter().map(|it| it.role).all_unique() {
         return Err(Failure::new(format!(
             "{name} has several servers of one group; let other machines take those first: dfs machine add"
         )));
     }
-    let retires: BTreeSet<_> = known
-        .routing
-        .nodes
-        .keys()
-        .copied()
-        .filter(|&node| all.contains(&node.into()))
-        .collect();
+    let retires = super::manage::nodes_among(known, &all);
     // After a recovery, stand-ins have the other servers of a lost machine.
     let is_given_up = |node| {
         known

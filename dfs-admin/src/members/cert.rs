@@ -4,6 +4,7 @@ use clap::Args;
 use dfs_client::AdminClient;
 use dfs_command::{ClusterFile, Failure, Outcome};
 use dfs_common::{NodeName, PrincipalName, Role, UserId};
+use itertools::Itertools;
 
 use crate::admin::Admin;
 use crate::messages::Receipt;
@@ -49,11 +50,8 @@ pub(crate) async fn rotate_held(loaded: &ClusterFile, client: &AdminClient, name
         Failure::plain(error.context("the keys that it has had are not rotated; repeat the command"))
     })?;
     if !volumes.is_empty() {
-        let volumes: Vec<_> = volumes.iter().map(ToString::to_string).collect();
-        report::step(&format!(
-            "The keys of volume {} rotate; see: dfs keys list",
-            volumes.join(", ")
-        ));
+        let volumes = volumes.iter().join(", ");
+        report::step(&format!("The keys of volume {volumes} rotate; see: dfs keys list"));
     }
     Ok(())
 }

@@ -32,12 +32,8 @@ pub struct PassphraseRequest {
 }
 
 pub(crate) async fn passphrase(admin: &Admin, request: &PassphraseRequest) -> Outcome<Receipt> {
-    set_login(
-        admin,
-        &request.name,
-        LoginChange::Passphrase(request.passphrase.clone()),
-    )
-    .await
+    let change = LoginChange::Passphrase(request.passphrase.clone());
+    set_login(admin, &request.name, change).await
 }
 
 pub(crate) async fn subject(admin: &Admin, request: &SubjectRequest) -> Outcome<Receipt> {

@@ -48,12 +48,8 @@ pub(crate) async fn client(admin: &Admin, request: &ClientToken) -> Outcome<NewT
 
 pub(crate) async fn node(admin: &Admin, request: &NodeToken) -> Outcome<NewToken> {
     let member = parse_member(&request.node)?;
-    invite(
-        admin,
-        (Role::Storage, Some(member.id), Some(member.address.address)),
-        &request.token,
-    )
-    .await
+    let invitee = (Role::Storage, Some(member.id), Some(member.address.address));
+    invite(admin, invitee, &request.token).await
 }
 
 pub(crate) async fn invite(

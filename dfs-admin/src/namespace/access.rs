@@ -98,11 +98,7 @@ pub(crate) async fn get(admin: &Admin, PathRequest { path }: &PathRequest) -> Ou
 }
 
 pub(crate) async fn set(admin: &Admin, request: &AclRequest) -> Outcome<Receipt> {
-    let list: AccessList = request
-        .entries
-        .join(" ")
-        .parse()
-        .map_err(|error: dfs_common::Error| Failure::usage(error.detail))?;
+    let list: AccessList = dfs_command::args::plain(&request.entries.join(" ")).map_err(Failure::usage)?;
     let place = Target::new(admin, &request.path, Place::of)?;
     change(&place, &list.to_string()).await?;
     if request.recursive {
@@ -140,12 +136,8 @@ pub(crate) async fn check(admin: &Admin, request: &AclCheck) -> Outcome<AclVerdi
 }
 
 async fn ask(target: &Target<'_>, user: Option<&PrincipalName>) -> Outcome<AccessAnswer> {
-    Ok(target
-        .connect(Use::Read)
-        .await?
-        .client
-        .access(target.bytes(), user)
-        .await?)
+    let client = target.connect(Use::Read).await?.client;
+    Ok(client.access(target.bytes(), user).await?)
 }
 
 async fn ask_about(target: &Target<'_>, user: &PrincipalName) -> Outcome<AccessExplained> {

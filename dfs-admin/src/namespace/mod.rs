@@ -7,5 +7,7 @@ pub mod limits;
 pub mod lock;
 pub mod policy;
 pub mod quota;
+pub mod removal;
+pub mod transactions;
 pub mod trash;
 pub mod volume;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use dfs_command::Outcome;
 use dfs_common::policy::ATTRIBUTE_PREFIX;
-use dfs_common::{ConflictPolicy, Level, Policy, PolicyChange, Profile, TrashTime};
+use dfs_common::{ConflictPolicy, Level, Policy, Profile, TrashTime};
 use rustix::io::Errno;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -73,22 +73,7 @@ pub(crate) async fn get(admin: &Admin, request: &PathRequest) -> Outcome<PolicyV
 /// `None`: the caller may write to the file, but not read its policy.
 pub(crate) async fn set(admin: &Admin, request: &PolicyRequest) -> Outcome<Option<PolicyView>> {
     let target = Target::new(admin, &request.path, Place::of)?;
-    let &PolicyRequest {
-        read,
-        write,
-        conflict,
-        trash,
-        ..
-    } = request;
-    let attributes = attributes(
-        PolicyChange {
-            read,
-            write,
-            conflict,
-            trash,
-        },
-        request.profile,
-    );
+    let attributes = attributes(request);
     apply(&target, &attributes).await?;
     if request.recursive {
         target.walk(async |entry, _| apply(entry, &attributes).await).await?;
@@ -129,24 +114,23 @@ async fn view(target: &Target<'_>) -> Outcome<PolicyView> {
         conflict: read(target, "conflict").await?,
         trash: read(target, "trash").await?,
     };
-    let view = PolicyView {
+    Ok(PolicyView {
         path: target.path.display().to_string(),
         read: policy.read,
         write: policy.write,
         profile: policy.profile().map(Profile::name),
         conflict: policy.conflict.to_string(),
         trash: policy.trash.to_string(),
-    };
-    Ok(view)
+    })
 }
 
-fn attributes(change: PolicyChange, profile: Option<Profile>) -> Vec<(&'static str, String)> {
+fn attributes(request: &PolicyRequest) -> Vec<(&'static str, String)> {
     [
-        ("read_level", change.read.map(|level| level.to_string())),
-        ("write_level", change.write.map(|level| level.to_string())),
-        ("profile", profile.map(|profile| profile.name().to_owned())),
-        ("conflict", change.conflict.map(|conflict| conflict.to_string())),
-        ("trash", change.trash.map(|time| time.to_string())),
+        ("read_level", request.read.map(|level| level.to_string())),
+        ("write_level", request.write.map(|level| level.to_string())),
+        ("profile", request.profile.map(|profile| profile.name().to_owned())),
+        ("conflict", request.conflict.map(|conflict| conflict.to_string())),
+        ("trash", request.trash.map(|time| time.to_string())),
     ]
     .into_iter()
     .filter_map(|(name, value)| Some((name, value?)))

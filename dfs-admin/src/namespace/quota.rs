@@ -48,27 +48,19 @@ pub struct QuotaRequest {
     pub limits: LimitArgs,
 }
 
-pub(crate) async fn set(
-    admin: &Admin,
-    QuotaRequest {
-        path,
-        user,
-        group,
-        limits,
-    }: &QuotaRequest,
-) -> Outcome<Receipt> {
-    if limits.is_empty() {
+pub(crate) async fn set(admin: &Admin, request: &QuotaRequest) -> Outcome<Receipt> {
+    if request.limits.is_empty() {
         return Err(Failure::usage("name a limit: --bytes or --inodes"));
     }
-    let (client, volume, _) = containing(admin, path, Use::Change).await?;
+    let (client, volume, _) = containing(admin, &request.path, Use::Change).await?;
     let known = client.principals().await?;
-    let account = match (user, group) {
+    let account = match (&request.user, &request.group) {
         (Some(user), _) => Account::User(uid_of(&known, user)?),
         (_, Some(group)) => Account::Group(gid_of(&known, group)?),
         _ => return Err(Failure::usage("name --user or --group")),
     };
     let before = client.quotas(volume.id).await?.remove(&account).unwrap_or_default();
-    let limits = limits.applied_to(before.limits);
+    let limits = request.limits.applied_to(before.limits);
     let change = VolumeChange::Quota(account, limits);
     client.set_volume(volume.root, change).await.map_err(Failure::plain)?;
     Ok(Receipt::new(format!(
@@ -81,11 +73,8 @@ pub(crate) async fn set(
 pub(crate) async fn list(admin: &Admin, PathRequest { path }: &PathRequest) -> Outcome<Vec<QuotaView>> {
     let (client, volume, _) = containing(admin, path, Use::Read).await?;
     let (known, quotas) = (client.principals().await?, client.quotas(volume.id).await?);
-    let views: Vec<_> = quotas
-        .into_iter()
-        .map(|(account, quota)| view(&known, account, quota))
-        .collect();
-    Ok(views)
+    let views = quotas.into_iter().map(|(account, quota)| view(&known, account, quota));
+    Ok(views.collect())
 }
 
 fn view(known: &Principals, account: Account, Quota { limits, usage }: Quota) -> QuotaView {

@@ -81,19 +81,21 @@ pub(crate) async fn show(admin: &Admin, request: &PathRequest) -> Outcome<Volume
 
 /// Makes the directory and those above it, and removes them again if it cannot become a volume.
 pub(crate) async fn create(admin: &Admin, request: &VolumeRequest) -> Outcome<Receipt> {
+    /// Of two callers of one server, the second must find the volume of the first.
+    static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+
     admin.check_role().await?;
-    let target = Target::new(admin, &request.path, Place::planned)?;
+    let (target, _turn) = (Target::new(admin, &request.path, Place::planned)?, TURN.lock().await);
     let missing = target.missing().await?;
     let made = async {
         target.make_directories(0o700).await?;
         change(admin, request, IfPlain::Convert).await
     };
     let made = made.await;
-    for directory in missing
-        .iter()
-        .filter(|_| made.as_ref().is_err_and(|it| it.cause != Some(ErrorCode::Exists)))
-    {
-        let _ = directory.remove().await;
+    if made.as_ref().is_err_and(|it| it.cause != Some(ErrorCode::Exists)) {
+        for directory in &missing {
+            let _ = directory.remove().await;
+        }
     }
     made
 }
@@ -105,13 +107,6 @@ pub(crate) async fn set(admin: &Admin, request: &VolumeRequest) -> Outcome<Recei
 pub(crate) async fn remove(admin: &Admin, VolumeRemoval { path, with_files }: &VolumeRemoval) -> Outcome<Receipt> {
     let (client, volume, found) = containing(admin, path, Use::Destroy).await?;
     let snapshots = client.snapshots().await?;
-    if found.inode == volume.root && snapshots.iter().any(|it| it.volume == volume.id) {
-        return Err(Failure::new(format!(
-            "{} has snapshots; remove them first: dfs snapshot list",
-            volume.path
-        )));
-    }
-
     if found.inode != volume.root {
         return Err(Failure::usage(format!(
             "{} is in the volume {}, but is not its directory",
@@ -119,26 +114,27 @@ pub(crate) async fn remove(admin: &Admin, VolumeRemoval { path, with_files }: &V
             volume.path
         )));
     }
-
-    let target = Target::new(admin, path, Place::of_directory)?;
-    if let Some(place) = target.place()
-        && let Some(other) = place
-            .mounts_below()?
-            .first()
-            .or((place.path == target.base()).then_some(&place.path))
-    {
+    if snapshots.iter().any(|it| it.volume == volume.id) {
         return Err(Failure::new(format!(
-            "{} is a mount point; nothing is removed",
-            other.display()
+            "{} has snapshots; remove them first: dfs snapshot list",
+            volume.path
         )));
     }
-    let removed = if *with_files {
-        target.remove_tree(volume.usage.inodes).await
-    } else {
-        target.remove().await
-    };
-    match removed {
-        Err(failure) if failure.cause == Some(ErrorCode::NotEmpty) && !with_files => Err(Failure::new(format!(
+
+    let target = Target::new(admin, path, Place::of_directory)?;
+    if *with_files {
+        let path = if target.mount.is_some() {
+            target.path
+        } else {
+            path.components().collect()
+        };
+        return admin
+            .removal_start(&super::removal::RemovalStart { path, wait: true })
+            .await;
+    }
+    target.check_removable()?;
+    match target.remove().await {
+        Err(failure) if failure.cause == Some(ErrorCode::NotEmpty) => Err(Failure::new(format!(
             "{} is not empty; to remove its files too: --with-files. To destroy their keys first: dfs shred --volume",
             target.path.display()
         ))
@@ -208,12 +204,11 @@ async fn change(admin: &Admin, arguments: &VolumeRequest, if_plain: IfPlain) -> 
         .limits
         .applied_to(known.as_ref().map(|volume| volume.limits).unwrap_or_default());
     let said = format!("{}: {}", path.display(), describe(limits));
-    let limits = (known.is_none() || !arguments.limits.is_empty()).then_some(VolumeChange::Limits(limits));
-    for change in limits
-        .into_iter()
-        .chain(arguments.record_opens.map(VolumeChange::RecordOpens))
-    {
-        client.set_volume(directory, change).await?;
+    if known.is_none() || !arguments.limits.is_empty() {
+        client.set_volume(directory, VolumeChange::Limits(limits)).await?;
+    }
+    if let Some(record) = arguments.record_opens {
+        client.set_volume(directory, VolumeChange::RecordOpens(record)).await?;
     }
     if let Some((uid, gid)) = owner {
         place.set_owner(uid, gid).await?;

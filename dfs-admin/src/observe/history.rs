@@ -195,11 +195,8 @@ fn capacity(history: &History) -> Option<Capacity> {
         samples.retain(|_, it| it.total_bytes > 0);
         samples
     });
-    let Sample {
-        used_bytes,
-        total_bytes,
-        ..
-    } = *hour.last_key_value()?.1;
+    let (_, last) = hour.last_key_value()?;
+    let (used_bytes, total_bytes) = (last.used_bytes, last.total_bytes);
     let trend = [&month, &day, &hour]
         .into_iter()
         .find(|it| it.len() >= TREND_SAMPLES_MIN);

@@ -34,7 +34,7 @@ impl Source {
 /// A span, and the server or mount that it is from.
 pub type SourcedSpan = (String, Span);
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Sources {
     /// `None`: there are no credentials of an administrator.
     pub admin: Option<AdminClient>,
@@ -48,11 +48,7 @@ impl Sources {
     pub async fn find(admin: &Admin) -> Outcome<Self> {
         let mounts = admin.local_mounts().to_vec();
         let mut found = match Self::of_cluster(admin).await {
-            Err(_) if !mounts.is_empty() => Self {
-                admin: None,
-                all: Vec::new(),
-                silent: BTreeMap::new(),
-            },
+            Err(_) if !mounts.is_empty() => Self::default(),
             found => found?,
         };
         found
@@ -66,7 +62,7 @@ impl Sources {
         let loaded = admin.loaded()?;
         let own = loaded.strongest_credentials()?.name();
         if own.role != Role::Admin {
-            return Err(dfs_command::failure::Failure::new(format!(
+            return Err(dfs_command::Failure::new(format!(
                 "{own} is no administrator, so it may not see the work of others; see: dfs client token --admin"
             ))
             .because(ErrorCode::Unauthorized));
@@ -107,10 +103,8 @@ impl Sources {
             |source: &&Source| !is_relayed || matches!(source, Source::Server(name, _) if name.role == Role::Meta);
         let mut asking = JoinSet::new();
         for source in self.all.iter().filter(is_asked) {
-            let (admin, mut last) = (
-                self.admin.clone(),
-                after.of.get(&source.name()).copied().unwrap_or(after.first),
-            );
+            let admin = self.admin.clone();
+            let mut last = after.of.get(&source.name()).copied().unwrap_or(after.first);
             let source = source.clone();
             asking.spawn(async move {
                 let mut pages = Vec::new();
@@ -142,22 +136,18 @@ impl Sources {
     /// What mounts have reported to the metadata servers.
     pub async fn relayed(&mut self, question: fn(u64) -> Question, after: &mut Cursor) -> Vec<Relayed> {
         let answers = self.ask(question, after).await.into_iter();
-        answers
-            .flat_map(|(_, answer)| {
-                if let Answer::Reports(reports) = answer {
-                    reports
-                } else {
-                    Vec::new()
-                }
-            })
-            .collect()
+        let reports = answers.flat_map(|(_, answer)| match answer {
+            Answer::Reports(reports) => reports,
+            _ => Vec::new(),
+        });
+        reports.collect()
     }
 
     /// The spans of one trace, or all, each once.
     pub async fn spans(&mut self, trace: Option<TraceId>) -> Vec<SourcedSpan> {
         let mut all = Vec::new();
         for (name, answer) in self
-            .ask(move |after| Question::Spans { trace, after }, &mut Cursor::from(0))
+            .ask(move |after| Question::Spans { trace, after }, &mut Cursor::default())
             .await
         {
             if let Answer::Spans(spans) = answer {
@@ -166,10 +156,8 @@ impl Sources {
         }
         // A metadata server that has just been silent would only be waited for again.
         self.all.retain(|source| !self.silent.contains_key(&source.name()));
-        for Relayed { report, .. } in self
-            .relayed(|after| Question::Notes { after }, &mut Cursor::from(0))
-            .await
-        {
+        let mut cursor = Cursor::default();
+        for Relayed { report, .. } in self.relayed(|after| Question::Notes { after }, &mut cursor).await {
             all.extend(report.spans.into_iter().map(|span| (report.label.clone(), span)));
         }
         let mut seen = BTreeSet::new();
@@ -178,26 +166,21 @@ impl Sources {
     }
 }
 
-/// Where a reader continues at each source.
-#[derive(Debug)]
+/// Where a reader continues at each source. By default, it begins with the oldest entry.
+#[derive(Debug, Default)]
 pub struct Cursor {
     first: u64,
     of: BTreeMap<String, u64>,
 }
 
-impl From<u64> for Cursor {
-    fn from(first: u64) -> Self {
-        Self {
-            first,
-            of: BTreeMap::new(),
-        }
-    }
-}
-
 impl Cursor {
     /// It begins that many seconds ago.
     pub fn since(seconds: u32) -> Self {
-        Self::from(u64::try_from(dfs_command::moment::now().nanos - i64::from(seconds) * 1_000_000_000).unwrap_or(0))
+        let first = dfs_command::now().nanos - i64::from(seconds) * 1_000_000_000;
+        Self {
+            first: u64::try_from(first).unwrap_or(0),
+            of: BTreeMap::new(),
+        }
     }
 }
 

@@ -57,8 +57,7 @@ pub struct TopRequest {
 }
 
 pub(crate) async fn top(admin: &Admin, request: &TopRequest) -> Outcome<TopView> {
-    let (seconds, rows) = (request.seconds, Top::begin(admin, request).await?.rows());
-    Ok(TopView { seconds, rows })
+    Ok(Top::begin(admin, request).await?.view())
 }
 
 fn condition(text: &str) -> Result<(Dimension, String), String> {
@@ -96,12 +95,8 @@ impl Top {
     async fn find_names(&mut self) -> Option<()> {
         let admin = self.sources.admin.as_ref()?;
         self.names.users = admin.principals().await.ok()?.all;
-        if self.by != Dimension::Directory
-            && self
-                .filter
-                .iter()
-                .all(|(dimension, _)| *dimension != Dimension::Directory)
-        {
+        let filtered = self.filter.iter().map(|(dimension, _)| *dimension);
+        if !filtered.chain([self.by]).any(|it| it == Dimension::Directory) {
             return None;
         }
         let intervals = self.reports.iter().flat_map(|it| &it.report.intervals);
@@ -121,6 +116,11 @@ impl Top {
             self.names.paths.extend(inodes.iter().copied().zip(paths));
         }
         Some(())
+    }
+
+    pub fn view(&self) -> TopView {
+        let (seconds, rows) = (self.seconds, self.rows());
+        TopView { seconds, rows }
     }
 
     pub fn rows(&self) -> Vec<TopRow> {

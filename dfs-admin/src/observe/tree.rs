@@ -40,10 +40,8 @@ fn what(span: &Span) -> String {
 fn covered_ns(spans: &[&SourcedSpan]) -> u64 {
     let (mut covered, mut reached) = (0, i128::MIN);
     for (_, span) in spans {
-        let (start, end) = (
-            i128::from(span.start.nanos),
-            i128::from(span.start.nanos) + i128::from(span.took_ns),
-        );
+        let start = i128::from(span.start.nanos);
+        let end = start + i128::from(span.took_ns);
         covered += (end - start.max(reached)).max(0);
         reached = reached.max(end);
     }
@@ -87,11 +85,7 @@ fn subtree(
     };
     // A request may be tried hundreds of times with the same result.
     let shape = |hops: &[Hop]| -> Vec<_> {
-        let code = |hop: &Hop| {
-            hop.error
-                .as_ref()
-                .and_then(|error| error.split(':').next().map(str::to_owned))
-        };
+        let code = |hop: &Hop| hop.error.as_ref()?.split(':').next().map(str::to_owned);
         hops.iter()
             .map(|hop| (hop.node.clone(), hop.what.clone(), code(hop)))
             .collect()

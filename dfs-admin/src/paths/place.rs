@@ -4,7 +4,6 @@
 //! walks from the root of the cluster. It asks the mount for the inode at its mount point, its
 //! cluster and its token, and may then do no more than that mount allows.
 
-use std::collections::BTreeSet;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Component, Path, PathBuf};
 use std::sync::mpsc;
@@ -206,15 +205,6 @@ impl Place {
         let (mount_point, (answered, answer)) = (self.mount.mount_point.clone(), mpsc::sync_channel(1));
         thread::spawn(move || answered.send(shown(&mount_point).is_ok()));
         answer.recv_timeout(time) == Ok(true)
-    }
-
-    /// The mount points below it.
-    pub(crate) fn mounts_below(&self) -> Outcome<BTreeSet<PathBuf>> {
-        let all = mounts::mounted().map_err(failed(&self.path))?.into_iter();
-        Ok(all
-            .map(|entry| entry.mount_point)
-            .filter(|at| at.starts_with(&self.path) && *at != self.path)
-            .collect())
     }
 
     /// Connects to the mount's cluster: with the file that the arguments name, or else with the one

@@ -1,11 +1,13 @@
 //! Reads and changes the files at a target, through its mount or through a session.
 
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::{fs, io};
 
+use dfs_client::Client;
 use dfs_command::{Failure, Outcome};
 use dfs_common::wire::namespace::{FileKind, SetAttributes, XattrMode};
 use dfs_common::{ErrorCode, InodeId, ValidName};
@@ -13,8 +15,7 @@ use rustix::fs::XattrFlags;
 use rustix::io::Errno;
 
 use super::place::failed;
-use super::target::Target;
-use crate::paths::target::names_of;
+use super::target::{Target, names_of};
 use crate::report::Progress;
 
 /// Names of a directory that are asked for together.
@@ -24,15 +25,14 @@ const PAGE: u32 = 512;
 const VALUE_MAX_BYTES: usize = 4_096;
 
 impl Target<'_> {
+    async fn in_session(&self) -> Outcome<(&Client, InodeId)> {
+        Ok((self.admin.files().await?, self.inode().await?))
+    }
+
     pub async fn xattr(&self, name: &str) -> Outcome<Vec<u8>> {
         if self.mount.is_none() {
-            return self
-                .admin
-                .files()
-                .await?
-                .get_xattr(self.inode().await?, name.as_bytes())
-                .await
-                .map_err(self.refused());
+            let (client, inode) = self.in_session().await?;
+            return client.get_xattr(inode, name.as_bytes()).await.map_err(self.refused());
         }
         let mut value = vec![0; VALUE_MAX_BYTES];
         let length =
@@ -52,7 +52,7 @@ impl Target<'_> {
             rustix::fs::lsetxattr(&self.path, name, value, XattrFlags::empty())
                 .map_err(|errno| (errno, failed(&self.path)(errno.into())))
         } else {
-            let (client, inode) = (self.admin.files().await?, self.inode().await?);
+            let (client, inode) = self.in_session().await?;
             let set = client
                 .set_xattr(self.caller(client), inode, name.as_bytes(), value, XattrMode::Either)
                 .await;
@@ -108,12 +108,8 @@ impl Target<'_> {
         if self.mount.is_some() {
             let made = fs::create_dir(&self.path).and_then(|()| self.path.metadata());
             // The umask has taken bits away, and the directory above may have added set-group-ID.
-            let made = made.and_then(|it| {
-                fs::set_permissions(
-                    &self.path,
-                    fs::Permissions::from_mode(it.permissions().mode() & 0o2000 | mode),
-                )
-            });
+            let mode = made.map_err(failed(&self.path))?.permissions().mode() & 0o2000 | mode;
+            let made = fs::set_permissions(&self.path, fs::Permissions::from_mode(mode));
             // A mount reports it late, and the caller may name it to the cluster at once.
             return made
                 .and_then(|()| fs::File::open(&self.path)?.sync_all())
@@ -131,16 +127,14 @@ impl Target<'_> {
         if self.mount.is_some() {
             return std::os::unix::fs::chown(&self.path, Some(uid), gid).map_err(failed(&self.path));
         }
-        let (client, set) = (
-            self.admin.files().await?,
-            SetAttributes {
-                uid: Some(uid),
-                gid,
-                ..SetAttributes::default()
-            },
-        );
+        let (client, inode) = self.in_session().await?;
+        let set = SetAttributes {
+            uid: Some(uid),
+            gid,
+            ..SetAttributes::default()
+        };
         client
-            .set_attributes(self.caller(client), self.inode().await?, set, None, None)
+            .set_attributes(self.caller(client), inode, set, None, None)
             .await
             .map_err(self.refused())?;
         Ok(client.sync_all().await?)
@@ -170,9 +164,36 @@ impl Target<'_> {
         Ok(client.sync_all().await?)
     }
 
-    /// Removes a directory with about `total` entries below it. It needs a page of names for each
-    /// level of the tree, and can be repeated after an interruption.
-    pub async fn remove_tree(&self, total: u64) -> Outcome<()> {
+    /// The mount points below it.
+    fn mounts_below(&self) -> Outcome<BTreeSet<PathBuf>> {
+        if self.mount.is_none() {
+            return Ok(BTreeSet::new());
+        }
+        let mounts = dfs_fuse::mounts::mounted().map_err(failed(&self.path))?;
+        let is_below = |at: &PathBuf| at.starts_with(&self.path) && *at != self.path;
+        Ok(mounts.into_iter().map(|it| it.mount_point).filter(is_below).collect())
+    }
+
+    /// Refuses the root, and a tree with a mount point.
+    pub(crate) fn check_removable(&self) -> Outcome<()> {
+        let below = self.mounts_below()?;
+        let what = if self.mount.is_some() {
+            "a mount point"
+        } else {
+            "the root"
+        };
+        match below.first().or((self.path == self.base()).then_some(&self.path)) {
+            Some(path) => Err(Failure::new(format!(
+                "{} is {what}; nothing is removed",
+                path.display()
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// Removes a directory with all below it. It needs a page of names for each level of the tree,
+    /// and can be repeated after an interruption.
+    pub async fn remove_tree(&self) -> Outcome<()> {
         if self.mount.is_some() {
             return fs::remove_dir_all(&self.path).map_err(failed(&self.path));
         }
@@ -196,7 +217,7 @@ impl Target<'_> {
                     done += 1;
                 }
             }
-            progress.show(done, total.max(done));
+            progress.show(done, 0);
         }
         Ok(client.sync_all().await?)
     }
@@ -218,7 +239,7 @@ impl Target<'_> {
             }
             return Ok(all);
         }
-        let (client, directory) = (self.admin.files().await?, self.inode().await?);
+        let (client, directory) = self.in_session().await?;
         loop {
             let (names, is_last) = client
                 .read_names(directory, cookie, PAGE)
@@ -237,11 +258,7 @@ impl Target<'_> {
 
     /// Visits the files and directories below it on the same mount, each before its entries.
     pub async fn walk(&self, mut visit: impl AsyncFnMut(&Self, FileKind) -> Outcome<()>) -> Outcome<()> {
-        let foreign = self
-            .place()
-            .map(|it| it.mounts_below())
-            .transpose()?
-            .unwrap_or_default();
+        let foreign = self.mounts_below()?;
         let mut left = Vec::from_iter(self.is_directory().await?.then(|| self.clone()));
         while let Some(directory) = left.pop() {
             let entries = match directory.list().await {

@@ -77,14 +77,8 @@ impl GoalArgs {
     }
 }
 
-pub(crate) async fn check(
-    admin: &Admin,
-    &PlanRequest {
-        ref goal,
-        disk_mttf,
-        refill,
-    }: &PlanRequest,
-) -> Outcome<PlanView> {
+pub(crate) async fn check(admin: &Admin, request: &PlanRequest) -> Outcome<PlanView> {
+    let (goal, refill) = (&request.goal, request.refill);
     let client = admin.client().await?;
     let status = client.status().await?;
     let mut time = None;
@@ -99,7 +93,7 @@ pub(crate) async fn check(
         target: goal.target,
         nodes: goal.node(),
         beta: goal.beta,
-        disk_mttf,
+        disk_mttf: request.disk_mttf,
         refill: refill.or(time).or(Hours::new(REFILL_HOURS)).unwrap_or(Hours::YEAR),
     };
     let forecast = goal.forecast(&status);

@@ -1,7 +1,5 @@
 //! Adds, changes and removes users, services and mapped hosts.
 
-use std::fmt::Debug;
-
 use clap::Args;
 use dfs_command::{Failure, Outcome};
 use dfs_common::id_map::UNMAPPED;
@@ -198,16 +196,13 @@ pub(crate) async fn add(
     let id = added
         .map_err(Failure::plain)?
         .ok_or_else(|| Failure::new(format!("{name} has got no number")))?;
-    let standing = Standing::Enabled;
-    Ok(view::view(
-        &known,
-        &Principal {
-            id,
-            user,
-            kind,
-            standing,
-        },
-    ))
+    let principal = Principal {
+        id,
+        user,
+        kind,
+        standing: Standing::Enabled,
+    };
+    Ok(view::view(&known, &principal))
 }
 
 async fn change(

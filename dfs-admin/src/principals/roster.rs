@@ -1,7 +1,5 @@
 //! Roles and groups.
 
-use std::fmt::Debug;
-
 use clap::Args;
 use dfs_command::{Failure, Outcome};
 use dfs_common::{PrincipalChange, PrincipalName, Principals, Standing, User};
@@ -54,23 +52,15 @@ pub const GROUPS: Roster = Roster {
 };
 
 pub(crate) async fn add_role(admin: &Admin, NameRequest { name }: &NameRequest) -> Outcome<Receipt> {
-    change(
-        admin,
-        PrincipalChange::AddRole(name.clone()),
-        format!("{name} is added"),
-    )
-    .await
+    let said = format!("{name} is added");
+    change(admin, PrincipalChange::AddRole(name.clone()), said).await
 }
 
 pub(crate) async fn add_group(admin: &Admin, GroupRequest { name, gid }: &GroupRequest) -> Outcome<Receipt> {
     let known = admin.client().await?.principals().await?;
     let gid = gid.map_or_else(|| free_id(&known, None, FIRST_GID), Ok)?;
-    change(
-        admin,
-        PrincipalChange::AddGroup(name.clone(), gid),
-        format!("{name} is added"),
-    )
-    .await
+    let said = format!("{name} is added");
+    change(admin, PrincipalChange::AddGroup(name.clone(), gid), said).await
 }
 
 pub(crate) async fn list(admin: &Admin, _: &Empty, roster: &Roster) -> Outcome<Vec<RosterView>> {

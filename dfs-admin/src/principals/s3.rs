@@ -172,12 +172,11 @@ fn count(text: &str) -> Result<u32, String> {
 
 impl WhoseArgs {
     pub(crate) fn limited(&self) -> Limited {
-        let named = self
-            .user
-            .clone()
-            .map(Limited::User)
-            .or_else(|| self.role.clone().map(Limited::Role));
-        named.unwrap_or(Limited::Everybody)
+        match (&self.user, &self.role) {
+            (Some(user), _) => Limited::User(user.clone()),
+            (None, Some(role)) => Limited::Role(role.clone()),
+            (None, None) => Limited::Everybody,
+        }
     }
 }
 

@@ -55,10 +55,8 @@ pub struct TokenRevocation {
 }
 
 pub(crate) async fn issue(admin: &Admin, request: &TokenIssue) -> Outcome<NewToken> {
-    let (target, permissions) = (
-        Target::new(admin, &request.path, Place::of_directory)?,
-        request.permissions,
-    );
+    let target = Target::new(admin, &request.path, Place::of_directory)?;
+    let permissions = request.permissions;
     let wanted = TokenRequest {
         inode: target.inode().await?,
         permissions,

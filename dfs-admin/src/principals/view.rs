@@ -1,7 +1,5 @@
 //! Shows users, services and mapped hosts.
 
-use std::fmt::Debug;
-
 use clap::Args;
 use dfs_command::{Failure, Outcome};
 use dfs_common::{Principal, PrincipalName, Principals};

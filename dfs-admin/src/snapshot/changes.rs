@@ -110,12 +110,8 @@ async fn change(at: &VolumePath, change: SnapshotChange, done: &str) -> Outcome<
 pub(crate) async fn remove(admin: &Admin, named: &NamedArgs) -> Outcome<Receipt> {
     let at = VolumePath::existing(admin, &named.path, Use::Destroy).await?;
     let snapshot = at.named(named).await?;
-    change(
-        &at,
-        SnapshotChange::Remove(snapshot.id),
-        &format!("snapshot {} is removed", snapshot.name),
-    )
-    .await
+    let done = format!("snapshot {} is removed", snapshot.name);
+    change(&at, SnapshotChange::Remove(snapshot.id), &done).await
 }
 
 pub(crate) async fn hold(admin: &Admin, HoldRequest { named, until }: &HoldRequest) -> Outcome<Receipt> {

@@ -1,6 +1,5 @@
 //! Lists snapshots and their differences.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -15,6 +14,7 @@ use serde::Serialize;
 
 use super::located::VolumePath;
 use crate::admin::Admin;
+use crate::keys::snapshot::volume_paths;
 use crate::paths::place::Use;
 use crate::report;
 
@@ -90,22 +90,16 @@ pub(crate) async fn list(admin: &Admin, SnapshotFilter { path }: &SnapshotFilter
     let mut snapshots = client.snapshots().await.map_err(Failure::plain)?;
     snapshots.retain(|snapshot| is_wanted(&snapshot.volume));
     let schedules = client.protection().await?.schedules;
-    let mut paths: BTreeMap<VolumeId, String> =
-        client.volumes().await?.into_iter().map(|it| (it.id, it.path)).collect();
-    paths.insert(VolumeId::DEFAULT, "/".to_owned());
+    let paths = volume_paths(&client).await?;
     let space = client
         .snapshot_space()
         .await
         .inspect_err(|error| report::note(&format!("the space is unknown: {}", error.detail)))
         .ok();
+    let space = space.as_ref();
     let view = |it: &Snapshot| {
-        SnapshotView::new(
-            it,
-            paths.get(&it.volume).cloned(),
-            space
-                .as_ref()
-                .map(|space| space.exclusive.get(&it.id).copied().unwrap_or(0)),
-        )
+        let exclusive_bytes = space.map(|space| space.exclusive.get(&it.id).copied().unwrap_or(0));
+        SnapshotView::new(it, paths.get(&it.volume).cloned(), exclusive_bytes)
     };
     let is_listed = |volume: &VolumeId| {
         is_wanted(volume) && (schedules.contains_key(volume) || snapshots.iter().any(|it| it.volume == *volume))
@@ -114,9 +108,7 @@ pub(crate) async fn list(admin: &Admin, SnapshotFilter { path }: &SnapshotFilter
         volume,
         path: paths.get(&volume).cloned(),
         schedule: schedules.get(&volume).map(|schedule| schedule.retention.to_string()),
-        held_bytes: space
-            .as_ref()
-            .map(|space| space.volumes.get(&volume).copied().unwrap_or(0)),
+        held_bytes: space.map(|space| space.volumes.get(&volume).copied().unwrap_or(0)),
     };
     Ok(SnapshotList {
         snapshots: snapshots.iter().map(view).collect(),

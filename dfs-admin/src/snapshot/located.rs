@@ -121,10 +121,8 @@ impl VolumePath {
 
     /// The prefix with the time, and a number if that is taken.
     pub(crate) async fn free_name(&self, prefix: &str) -> Outcome<SnapshotName> {
-        let (taken, first) = (
-            self.snapshots().await?,
-            SnapshotName::dated(prefix, dfs_command::moment::now())?,
-        );
+        let taken = self.snapshots().await?;
+        let first = SnapshotName::dated(prefix, dfs_command::moment::now())?;
         let (mut name, mut number) = (first.clone(), 1);
         while taken.iter().any(|it| it.name == name) {
             number += 1;

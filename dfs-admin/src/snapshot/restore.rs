@@ -10,13 +10,12 @@ use dfs_common::Snapshot;
 use dfs_common::snapshot::MadeBy;
 use dfs_common::wire::snapshots::NewSnapshots;
 
-use super::located::VolumePath;
+use super::located::{NamedArgs, VolumePath};
 use crate::admin::Admin;
 use crate::backup::problems::{RestoreReport, with_progress};
 use crate::paths::place::{Place, Use};
 use crate::paths::target::Target;
 use crate::report;
-use crate::snapshot::located::NamedArgs;
 use crate::snapshot::waiting::PatienceArgs;
 
 struct Origin {
@@ -45,11 +44,7 @@ pub(crate) async fn restore(admin: &Admin, request: &SnapshotRestoration) -> Out
     let work = async {
         match &request.to {
             Some(to) => origin.copy(admin, to).await,
-            None => {
-                origin
-                    .in_place((!request.no_snapshot).then_some(request.patience))
-                    .await
-            }
+            None => origin.in_place(request).await,
         }
     };
     with_progress("restoring", &origin.tally, None, work).await?;
@@ -104,10 +99,10 @@ impl Origin {
         Ok(())
     }
 
-    async fn in_place(&self, saving: Option<PatienceArgs>) -> Outcome<()> {
-        if let Some(patience) = saving.filter(|_| self.at.inode().is_some()) {
+    async fn in_place(&self, request: &SnapshotRestoration) -> Outcome<()> {
+        if !request.no_snapshot && self.at.inode().is_some() {
             self.restore().check_path().await?;
-            self.save_present(patience).await?;
+            self.save_present(request.patience).await?;
         }
         Ok(self.restore().in_place().await?)
     }

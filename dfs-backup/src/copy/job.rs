@@ -10,7 +10,7 @@ use dfs_common::ValidName;
 use super::ends::{Directory, Original};
 use super::inode::{Access, FileId, Inode};
 use super::links::Links;
-use super::plan::{self, Above, AccessChange, Existing};
+use super::plan::{self, AccessChange, Existing, ParentAccess};
 use crate::crew::Crew;
 use crate::error::Result;
 use crate::tally::{Path, Tally};
@@ -134,7 +134,7 @@ pub(super) struct Pass {
     pub(super) tally: Arc<Tally>,
     pub(super) crew: Crew,
     pub(super) links: Links,
-    pub(super) outside: Above,
+    pub(super) outside: ParentAccess,
     pub(super) has_skipped: AtomicBool,
     /// A step may have put a name in another directory wrong: it has changed a list that others may
     /// inherit, or kept an inode that has names of another file.
@@ -144,7 +144,7 @@ pub(super) struct Pass {
 /// A directory of the target whose entries are being copied.
 pub(super) struct Parent {
     pub(super) directory: Arc<dyn Directory>,
-    pub(super) above: Above,
+    pub(super) above: ParentAccess,
     pub(super) wanted_names: NameSet,
 }
 
@@ -168,7 +168,12 @@ impl Work {
 }
 
 impl Pass {
-    pub(super) fn access(&self, wanted: &Inode, present: (FileId, &Access), parent: &Above) -> Option<AccessChange> {
+    pub(super) fn access(
+        &self,
+        wanted: &Inode,
+        present: (FileId, &Access),
+        parent: &ParentAccess,
+    ) -> Option<AccessChange> {
         plan::access(wanted, present, (parent, &self.outside))
     }
 }

@@ -169,7 +169,7 @@ pub(crate) fn difference(wanted: &Inode, present: Option<&Inode>, facts: Facts) 
 
 /// The access list of a directory of the target, for its entries.
 #[derive(Clone, Debug)]
-pub(crate) struct Above {
+pub(crate) struct ParentAccess {
     pub(crate) directory: InodeId,
     pub(crate) present: Access,
     pub(crate) wanted: Guard,
@@ -203,9 +203,9 @@ fn list(access: &Access) -> Option<&AccessList> {
 pub(crate) fn access(
     wanted: &Inode,
     (id, present): (FileId, &Access),
-    (parent, outside): (&Above, &Above),
+    (parent, outside): (&ParentAccess, &ParentAccess),
 ) -> Option<AccessChange> {
-    let inherit = |from: &Above| {
+    let inherit = |from: &ParentAccess| {
         // A file with several names can inherit from only one of their directories.
         let is_right = guard(present) == guard(&from.present)
             || (wanted.has_other_names() && list(present) == list(&from.present));
@@ -231,7 +231,7 @@ pub(crate) fn access(
 
 /// Whether a copy through another name of the file may have left it this list. A file without one
 /// gets none or that of `outside`, depending on the directory in which the copy meets it first.
-pub(crate) fn suits_another_name(wanted: &Inode, present: &Access, outside: &Above) -> bool {
+pub(crate) fn suits_another_name(wanted: &Inode, present: &Access, outside: &ParentAccess) -> bool {
     wanted.has_other_names() && wanted.access.is_none() && [None, list(&outside.present)].contains(&list(present))
 }
 

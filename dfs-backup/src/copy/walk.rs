@@ -17,7 +17,7 @@ use super::inode::{Access, FileId, Inode};
 use super::job::{Action, Contents, NameSet, Options, Parent, Pass, Unchanged, Work};
 use super::leaf;
 use super::links::Links;
-use super::plan::{self, Above, AccessChange, Existing, Guard, Step};
+use super::plan::{self, AccessChange, Existing, Guard, ParentAccess, Step};
 use crate::crew::{Crew, Job};
 use crate::error::{Error, Refusal, Result};
 use crate::format::{PAGE_ENTRIES, Totals};
@@ -34,7 +34,7 @@ pub struct Copier {
 }
 
 /// A pair of directories.
-struct Entered {
+struct DirectoryPair {
     path: Path,
     original: Arc<dyn Original>,
     wanted: Inode,
@@ -46,7 +46,7 @@ struct Entered {
 
 /// What a directory of the target had before.
 #[derive(Default)]
-struct Found {
+struct ExistingNames {
     names: NameSet,
     /// Unfinished files of an earlier run.
     drafts: Vec<ValidName>,
@@ -76,7 +76,7 @@ impl Copier {
             tally: Arc::clone(&self.tally),
             crew: Crew::new(self.options.workers),
             links: Links::default(),
-            outside: Above {
+            outside: ParentAccess {
                 directory: self.outside.0,
                 present: outside.clone(),
                 wanted: Guard::Unknown,
@@ -129,7 +129,7 @@ impl Copier {
             let (original, wanted, directory) = (Arc::clone(original), wanted.clone(), Arc::clone(target));
             Box::pin(async move {
                 let present = directory.describe(&wanted).await?;
-                let entered = Entered {
+                let entered = DirectoryPair {
                     path: Path::default(),
                     original,
                     wanted,
@@ -154,7 +154,7 @@ impl Copier {
     ) -> Result<()> {
         let wanted = like.map_or(Guard::Unknown, |like| Guard::Known(plan::guard(&like.access)));
         self.run((target, &self.outside.1), |pass| {
-            let above = Above {
+            let above = ParentAccess {
                 wanted,
                 ..pass.outside.clone()
             };
@@ -173,7 +173,7 @@ impl Copier {
 }
 
 impl Parent {
-    fn unlisted(directory: Arc<dyn Directory>, above: Above) -> Arc<Self> {
+    fn unlisted(directory: Arc<dyn Directory>, above: ParentAccess) -> Arc<Self> {
         Arc::new(Self {
             directory,
             above,
@@ -202,7 +202,7 @@ async fn descend(pass: Arc<Pass>, mut parent: Arc<Parent>, steps: Vec<(ValidName
         parent = match work.look(&wanted).await? {
             Some(present) if present.is_directory() => {
                 let directory = work.parent.directory.enter(&work.name, &present).await?;
-                let above = Above {
+                let above = ParentAccess {
                     directory: present.id.inode,
                     present: present.access,
                     wanted: Guard::Unknown,
@@ -250,7 +250,7 @@ fn entry(pass: Arc<Pass>, work: Work) -> BoxFuture<'static, Result<()>> {
     })
 }
 
-async fn enter(pass: &Pass, work: &Work, wanted: Inode, present: Option<Inode>) -> Result<Entered> {
+async fn enter(pass: &Pass, work: &Work, wanted: Inode, present: Option<Inode>) -> Result<DirectoryPair> {
     let parent = &work.parent.directory;
     let ((directory, id), present) = match (
         plan::directory(&wanted, present.as_ref(), &pass.options.existing),
@@ -265,7 +265,7 @@ async fn enter(pass: &Pass, work: &Work, wanted: Inode, present: Option<Inode>) 
             (parent.make_directory(&work.name, &wanted).await?, None)
         }
     };
-    Ok(Entered {
+    Ok(DirectoryPair {
         path: work.path.clone(),
         original: Arc::clone(&work.original),
         wanted,
@@ -276,8 +276,8 @@ async fn enter(pass: &Pass, work: &Work, wanted: Inode, present: Option<Inode>) 
 }
 
 /// Returns what the directory hands down to its entries.
-async fn prepare(pass: &Pass, entered: &Entered, parent: &Above) -> Result<Above> {
-    let Entered { wanted, id, .. } = entered;
+async fn prepare(pass: &Pass, entered: &DirectoryPair, parent: &ParentAccess) -> Result<ParentAccess> {
+    let DirectoryPair { wanted, id, .. } = entered;
     let before = entered.present.as_ref().map_or(&parent.present, |it| &it.access);
     let mut change = pass.access(wanted, (*id, before), parent);
     if pass.options.action == Action::Copy {
@@ -294,7 +294,7 @@ async fn prepare(pass: &Pass, entered: &Entered, parent: &Above) -> Result<Above
             pass.tally.report_difference(&entered.path, &what);
         }
     }
-    Ok(Above {
+    Ok(ParentAccess {
         directory: id.inode,
         present: match change {
             None => before.clone(),
@@ -306,10 +306,10 @@ async fn prepare(pass: &Pass, entered: &Entered, parent: &Above) -> Result<Above
     })
 }
 
-async fn fill(pass: &Arc<Pass>, entered: Entered, parent: &Above) -> Result<()> {
+async fn fill(pass: &Arc<Pass>, entered: DirectoryPair, parent: &ParentAccess) -> Result<()> {
     let (mut listing, path) = (entered.original.list().await?, &entered.path);
     let above = prepare(pass, &entered, parent).await?;
-    let (mut wanted_names, mut found) = (NameSet::default(), Found::default());
+    let (mut wanted_names, mut found) = (NameSet::default(), ExistingNames::default());
     let has_drafts = pass.options.is_import() || entered.original.base() != Base::Unknown;
     if entered.present.is_some() || has_drafts {
         let listed = listing.names(&mut |name| wanted_names.insert(name)).await;
@@ -335,8 +335,12 @@ async fn fill(pass: &Arc<Pass>, entered: Entered, parent: &Above) -> Result<()> 
     entered.directory.finish(&entered.wanted).await
 }
 
-async fn remove_surplus(pass: &Pass, entered: &Entered, wanted: Option<&NameSet>) -> Result<Found> {
-    let (mut names, mut found, mut jobs) = (entered.directory.names().await?, Found::default(), Jobs::default());
+async fn remove_surplus(pass: &Pass, entered: &DirectoryPair, wanted: Option<&NameSet>) -> Result<ExistingNames> {
+    let (mut names, mut found, mut jobs) = (
+        entered.directory.names().await?,
+        ExistingNames::default(),
+        Jobs::default(),
+    );
     let is_mirror = matches!(pass.options.existing, Existing::Mirror);
     while let page = names.next().await?
         && !page.is_empty()

@@ -12,11 +12,11 @@ use parking_lot::Mutex;
 
 use super::Backup;
 use super::scope::Scope;
-use crate::cluster::{Cluster, Since};
+use crate::cluster::{Baseline, Cluster};
 use crate::copy::is_zero;
 use crate::error::{Result, unless_damaged};
 use crate::format::{Body, Node, PIECE_BYTES, Piece, Pieces};
-use crate::packer::{Packer, Part, Uploaded};
+use crate::packer::{Packer, Part, UploadedPieces};
 use crate::repository::Repository;
 use crate::tally::{Path, Tally};
 
@@ -45,7 +45,7 @@ pub(super) struct Contents {
     packer: Arc<Packer>,
     tally: Arc<Tally>,
     /// What an interrupted attempt has stored.
-    uploaded: Uploaded,
+    uploaded: UploadedPieces,
     linked: Mutex<LruCache<InodeId, Pieces>>,
 }
 
@@ -59,7 +59,7 @@ struct Bundle {
 }
 
 impl Contents {
-    pub(super) fn new(backup: &Backup, packer: Arc<Packer>, uploaded: Uploaded) -> Self {
+    pub(super) fn new(backup: &Backup, packer: Arc<Packer>, uploaded: UploadedPieces) -> Self {
         Self {
             repository: Arc::clone(&backup.repository),
             cluster: Arc::clone(&backup.cluster),
@@ -206,7 +206,7 @@ impl Contents {
             .as_ref()
             .zip(file.old.as_ref())
             .filter(|_| before.is_some());
-        let since = base.map(|(changes, old)| Since {
+        let since = base.map(|(changes, old)| Baseline {
             snapshot: changes.base.id,
             later: attributes,
             other_length: old.length(),

@@ -55,7 +55,7 @@ pub struct Backup {
 }
 
 #[derive(Debug)]
-pub struct Made {
+pub struct BackupOutcome {
     pub manifest: Manifest,
     /// An interrupted backup was finished first.
     pub has_resumed: bool,
@@ -94,7 +94,7 @@ impl Backup {
     }
 
     /// `audit_header` gives the head of an exported trail, once the snapshots exist.
-    pub async fn run(&self, audit_header: impl AsyncFn() -> Option<String>) -> Result<Made> {
+    pub async fn run(&self, audit_header: impl AsyncFn() -> Option<String>) -> Result<BackupOutcome> {
         Lock::with(&self.repository, "backup", async |lock| {
             let mut run = self.begin(lock).await?;
             let (unfinished, mut has_resumed) = (self.unfinished(&run).await?, false);
@@ -116,7 +116,7 @@ impl Backup {
                     self.cluster.admin.change_snapshots(removal).await?;
                 }
             }
-            Ok(Made { manifest, has_resumed })
+            Ok(BackupOutcome { manifest, has_resumed })
         })
         .await
     }

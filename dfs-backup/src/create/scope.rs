@@ -64,14 +64,11 @@ pub(super) async fn find(
         }
         scopes.insert(snapshot.volume, scope);
     }
-    if let Some(Scope {
-        snapshot,
-        changes: Some(changes),
-        ..
-    }) = scopes.get_mut(&VolumeId::DEFAULT)
+    if let Some(scope) = scopes.get_mut(&VolumeId::DEFAULT)
+        && let Some(changes) = &mut scope.changes
     {
         for inner in snapshots.iter().filter(|it| it.volume != VolumeId::DEFAULT) {
-            changes.include(cluster, snapshot.inode(inner.root)).await?;
+            changes.include(cluster, scope.snapshot.inode(inner.root)).await?;
         }
     }
     Ok(scopes)

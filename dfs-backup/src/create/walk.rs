@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use dfs_common::wire::namespace::{Attributes, ListedName};
-use dfs_common::{AccessList, ErrorCode, InodeId, VolumeId};
+use dfs_common::{AccessList, InodeId, VolumeId};
 use futures_util::future::BoxFuture;
 
 use super::Backup;
@@ -17,7 +17,7 @@ use crate::cluster::{Cluster, DirectoryReader};
 use crate::crew::{Crew, Job};
 use crate::error::{Error, Result, unless_damaged};
 use crate::format::{Body, Entry, Node, PIECE_BYTES, Page, Totals};
-use crate::packer::{Packer, Uploaded};
+use crate::packer::{Packer, UploadedPieces};
 use crate::repository::Repository;
 use crate::tally::{Path, Tally};
 
@@ -51,7 +51,7 @@ struct Place {
 impl Walk {
     pub(super) fn new(
         backup: &Backup,
-        (packer, uploaded): (Packer, Uploaded),
+        (packer, uploaded): (Packer, UploadedPieces),
         scopes: BTreeMap<VolumeId, Scope>,
     ) -> Arc<Self> {
         let packer = Arc::new(packer);
@@ -74,12 +74,9 @@ impl Walk {
         (volume, inode): (VolumeId, InodeId),
         old: Option<&Node>,
     ) -> Result<Node> {
+        let old = old.filter(|old| old.inode == inode).cloned();
         Arc::clone(self)
-            .enter_volume(
-                (volume, inode),
-                Path::default(),
-                old.filter(|old| old.inode == inode).cloned(),
-            )
+            .enter_volume((volume, inode), Path::default(), old)
             .await
     }
 
@@ -181,20 +178,17 @@ impl Walk {
                 Some(old) => Some(old.clone()),
                 None => unless_damaged(self.find_moved(place, &attributes).await)?.flatten(),
             };
-            let place = Place {
+            let file = File {
                 path: place.path.join(&names[at].name),
-                ..place.clone()
+                attributes,
+                node,
+                old,
             };
-            if attributes.file.is_some() && attributes.length_bytes <= PIECE_BYTES {
-                small.push(File {
-                    path: place.path,
-                    attributes,
-                    node,
-                    old,
-                });
+            if file.attributes.file.is_some() && file.attributes.length_bytes <= PIECE_BYTES {
+                small.push(file);
                 small_at.push(at);
             } else {
-                jobs.push((at, self.start(place, attributes, node, old).await?));
+                jobs.push((at, self.start(place, file).await?));
             }
         }
         for (at, node) in small_at
@@ -222,11 +216,9 @@ impl Walk {
         else {
             return Ok(());
         };
-        let is_stray = match self.cluster.attributes(guard).await {
-            // Nobody can change the list of a removed directory.
-            Err(Error::Cluster(error)) if matches!(error.code, ErrorCode::NotFound | ErrorCode::StaleInode) => false,
-            found => found?.volume != place.scope.snapshot.volume,
-        };
+        // Nobody can change the list of a removed directory.
+        let found = self.cluster.find(guard).await?;
+        let is_stray = found.is_some_and(|it| it.volume != place.scope.snapshot.volume);
         place.scope.has_strays.fetch_or(is_stray, Ordering::Relaxed);
         Ok(())
     }
@@ -237,40 +229,24 @@ impl Walk {
     }
 
     /// The job's result is `None` for a file that cannot be read.
-    async fn start(
-        self: &Arc<Self>,
-        place: Place,
-        attributes: Attributes,
-        node: Node,
-        old: Option<Node>,
-    ) -> Result<Job<Option<Node>>> {
-        let this = Arc::clone(self);
-        let work: BoxFuture<'static, Result<Option<Node>>> = match node.body {
-            Body::Directory { .. } if attributes.volume != place.scope.snapshot.volume => Box::pin(async move {
-                this.enter_volume((attributes.volume, attributes.inode), place.path, old)
-                    .await
-                    .map(Some)
-            }),
-            Body::Directory { .. } => Box::pin(async move { this.directory(place, node, old).await.map(Some) }),
-            Body::File { .. } => Box::pin(async move {
-                this.contents
-                    .store_large(
-                        &place.scope,
-                        File {
-                            path: place.path,
-                            attributes,
-                            node,
-                            old,
-                        },
-                    )
-                    .await
-            }),
+    async fn start(self: &Arc<Self>, parent: &Place, file: File) -> Result<Job<Option<Node>>> {
+        let place = Place {
+            path: file.path.clone(),
+            ..parent.clone()
+        };
+        let (this, volume, inode) = (Arc::clone(self), file.attributes.volume, file.attributes.inode);
+        let work: BoxFuture<'static, Result<Option<Node>>> = match file.node.body {
+            Body::Directory { .. } if volume != place.scope.snapshot.volume => {
+                Box::pin(async move { this.enter_volume((volume, inode), file.path, file.old).await.map(Some) })
+            }
+            Body::Directory { .. } => {
+                Box::pin(async move { this.directory(place, file.node, file.old).await.map(Some) })
+            }
+            Body::File { .. } => Box::pin(async move { this.contents.store_large(&place.scope, file).await }),
             Body::Symlink(_) | Body::Special { .. } => {
-                self.tally.advance(node.totals());
-                return Ok(Job::Done(Some(Node {
-                    inode: node.inode.original(),
-                    ..node
-                })));
+                self.tally.advance(file.node.totals());
+                let inode = file.node.inode.original();
+                return Ok(Job::Done(Some(Node { inode, ..file.node })));
             }
         };
         self.crew.start(work).await

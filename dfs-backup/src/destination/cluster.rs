@@ -21,7 +21,7 @@ use crate::copy::{Anchor, Content, Directory, File, FileId, Inode, Kind, Names, 
 use crate::error::{Error, Result};
 use crate::format::Node;
 
-const ROOT: Caller = Caller { uid: 0, gid: 0 };
+pub(crate) const ROOT: Caller = Caller { uid: 0, gid: 0 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reach {
@@ -35,7 +35,7 @@ pub(crate) enum Reach {
 }
 
 #[derive(Debug)]
-struct Shared {
+struct Destination {
     cluster: Arc<Cluster>,
     top: InodeId,
     reach: Reach,
@@ -46,7 +46,7 @@ struct Shared {
 
 #[derive(Debug)]
 struct InCluster {
-    shared: Arc<Shared>,
+    shared: Arc<Destination>,
     inode: InodeId,
     is_new: bool,
     /// They change when it is prepared.
@@ -73,7 +73,7 @@ pub(crate) async fn cluster_directory(
         Reach::OneVolume => Volumes::default(),
         Reach::AllVolumes | Reach::Standby => Volumes::read(admin).await?,
     };
-    let shared = Arc::new(Shared {
+    let shared = Arc::new(Destination {
         cluster: Arc::clone(cluster),
         top,
         reach,
@@ -87,7 +87,7 @@ pub(crate) async fn cluster_directory(
     )))
 }
 
-impl Shared {
+impl Destination {
     fn inode_of(&self, node: &Node) -> Inode {
         Inode {
             volume: self.volumes.at(node.inode).map(Box::new),
@@ -179,7 +179,7 @@ impl Shared {
 }
 
 impl InCluster {
-    fn new(shared: &Arc<Shared>, inode: InodeId, state: (VolumeId, Policy)) -> Self {
+    fn new(shared: &Arc<Destination>, inode: InodeId, state: (VolumeId, Policy)) -> Self {
         Self {
             shared: Arc::clone(shared),
             inode,

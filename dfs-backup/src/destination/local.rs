@@ -22,7 +22,7 @@ use super::lists::{self, Lists};
 use crate::copy::plan::{self, AccessChange};
 use crate::copy::{self, Anchor, Content, Directory, FileId, Inode, Kind, Names, Run};
 use crate::error::{Error, Result};
-use crate::local::{self, Excluded, Holes, LocalContent, NameReader, path_in, path_of};
+use crate::local::{self, Holes, LocalContent, NameReader, XattrFilter, path_in, path_of};
 
 const SET_ID: u32 = 0o6000;
 const DIRECTORY: OFlags = OFlags::PATH.union(OFlags::DIRECTORY);
@@ -44,10 +44,10 @@ pub enum Owners {
 pub struct LocalTarget {
     pub owners: Owners,
     pub lists: Lists,
-    pub excluded: Excluded,
+    pub excluded: XattrFilter,
 }
 
-struct Shared {
+struct Destination {
     target: LocalTarget,
     top: File,
     /// The uid and the groups of a caller who is not root.
@@ -55,7 +55,7 @@ struct Shared {
 }
 
 struct Local {
-    shared: Arc<Shared>,
+    shared: Arc<Destination>,
     own: File,
 }
 
@@ -66,7 +66,7 @@ impl LocalTarget {
         let user = (geteuid().as_raw(), groups.iter().map(|gid| gid.as_raw()).collect());
         Ok(Arc::new(Local {
             own: local::open(&top, b".", DIRECTORY)?,
-            shared: Arc::new(Shared {
+            shared: Arc::new(Destination {
                 target: self,
                 top,
                 user: Some(user).filter(|(uid, _)| *uid != 0),
@@ -79,7 +79,7 @@ fn unreadable(error: impl Into<io::Error>) -> Error {
     Error::ReadBack(error.into())
 }
 
-impl Shared {
+impl Destination {
     /// `parent` is the directory that has `path`.
     fn set_xattr(&self, (path, parent): (&Path, &Path), name: &[u8], value: Option<&[u8]>) -> Result<()> {
         let set = match value {

@@ -6,6 +6,6 @@ mod local;
 mod present;
 mod volumes;
 
-pub(crate) use self::cluster::{Reach, cluster_directory};
+pub(crate) use self::cluster::{ROOT, Reach, cluster_directory};
 pub use self::lists::{Lists, list_of};
 pub use self::local::{LocalTarget, Owners};

@@ -13,7 +13,7 @@ use rustix::fs::OFlags;
 use crate::copy::{Content, Inode, Listing, Original};
 use crate::error::{Error, Result};
 pub use crate::local::Holes;
-use crate::local::{self, Excluded, LocalContent, NameReader};
+use crate::local::{self, LocalContent, NameReader, XattrFilter};
 
 /// A mount answers for these, but does not list them.
 const UNLISTED: [&str; 5] = [
@@ -27,7 +27,7 @@ const UNLISTED: [&str; 5] = [
 #[derive(Debug)]
 pub struct LocalSource {
     pub holes: Holes,
-    pub excluded: Excluded,
+    pub excluded: XattrFilter,
     /// It is on a mount of dfs, and has policies and access lists.
     pub is_on_mount: bool,
     /// The device and inode of the target, through each mount of its cluster.

@@ -5,5 +5,5 @@ mod repository;
 mod snapshot;
 
 pub use self::local::{Holes, LocalSource};
-pub(crate) use self::repository::{Earlier, Stored};
+pub(crate) use self::repository::{BaseMatch, StoredNode};
 pub(crate) use self::snapshot::InSnapshot;

@@ -19,7 +19,7 @@ use crate::repository::Repository;
 
 /// What the target has of an earlier backup of the same cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Earlier {
+pub(crate) enum BaseMatch {
     Exactly,
     /// Each file's content is that of the earlier backup, the wanted one, or a mixture. There may
     /// be more names, and other links and lists.
@@ -27,24 +27,27 @@ pub(crate) enum Earlier {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Stored {
+pub(crate) struct StoredNode {
     repository: Arc<Repository>,
     node: Node,
     /// The same inode under the same path in the earlier backup.
-    base: Option<(Box<Node>, Earlier)>,
+    base: Option<(Box<Node>, BaseMatch)>,
     /// The blob of its only piece.
     blob: Option<Arc<OnceCell<Bytes>>>,
 }
 
-impl Stored {
-    pub(crate) fn new(repository: &Arc<Repository>, node: Node, base: Option<(Node, Earlier)>) -> Self {
+impl StoredNode {
+    pub(crate) fn new(repository: &Arc<Repository>, node: Node, base: Option<(Node, BaseMatch)>) -> Self {
         let base = base.filter(|(base, _)| base.is_same_inode(&node));
         // An entry inherits from its directory if both have one guard. So it can begin or cease to
         // do that although only the directory has changed.
         let guard = |it: &Node| it.access.as_ref().map(|(guard, _)| guard.original());
         let base = base.map(|(base, earlier)| {
             let has_same_guard = guard(&base) == guard(&node);
-            (Box::new(base), if has_same_guard { earlier } else { Earlier::Roughly })
+            (
+                Box::new(base),
+                if has_same_guard { earlier } else { BaseMatch::Roughly },
+            )
         });
         Self {
             repository: Arc::clone(repository),
@@ -70,6 +73,15 @@ impl Stored {
             None => Ok(Vec::new()),
         }
     }
+
+    fn content_of(&self, pieces: Vec<Piece>, holes: Vec<u64>) -> Box<dyn Content> {
+        Box::new(StoredContent {
+            repository: Arc::clone(&self.repository),
+            pieces,
+            holes,
+            blob: self.blob.clone(),
+        })
+    }
 }
 
 const fn pieces_of(node: &Node) -> Option<&Pieces> {
@@ -91,14 +103,14 @@ fn find(pieces: &[Piece], index: u64) -> Option<&Piece> {
 }
 
 #[async_trait]
-impl Original for Stored {
+impl Original for StoredNode {
     async fn describe(&self) -> Result<Inode> {
         Ok(Inode::of(&self.node))
     }
 
     fn base(&self) -> Base {
         match &self.base {
-            Some((base, Earlier::Exactly)) if **base == self.node => Base::Unchanged(self.node.totals()),
+            Some((base, BaseMatch::Exactly)) if **base == self.node => Base::Unchanged(self.node.totals()),
             Some(_) => Base::Changed,
             None => Base::Unknown,
         }
@@ -131,12 +143,7 @@ impl Original for Stored {
     }
 
     async fn content(&self) -> Result<Box<dyn Content>> {
-        Ok(Box::new(StoredContent {
-            repository: Arc::clone(&self.repository),
-            pieces: self.pieces(&self.node).await?,
-            holes: Vec::new(),
-            blob: self.blob.clone(),
-        }))
+        Ok(self.content_of(self.pieces(&self.node).await?, Vec::new()))
     }
 
     async fn changes(&self) -> Result<Box<dyn Content>> {
@@ -147,12 +154,7 @@ impl Original for Stored {
         let indexes = before.iter().map(|piece| piece.index);
         let holes = indexes.filter(|&index| find(&pieces, index).is_none()).collect();
         pieces.retain(|piece| find(&before, piece.index) != Some(piece));
-        Ok(Box::new(StoredContent {
-            repository: Arc::clone(&self.repository),
-            pieces,
-            holes,
-            blob: self.blob.clone(),
-        }))
+        Ok(self.content_of(pieces, holes))
     }
 
     async fn list(&self) -> Result<Box<dyn Listing>> {
@@ -172,13 +174,13 @@ struct Pages {
     left: VecDeque<Page>,
     /// Most directories have one page, which is read only once.
     first: Option<Vec<Entry>>,
-    base: Option<(Vec<Page>, Earlier)>,
+    base: Option<(Vec<Page>, BaseMatch)>,
     base_page: Option<(Page, Vec<Entry>)>,
 }
 
 impl Pages {
     /// An entry keeps its cookie for as long as it keeps its name.
-    async fn base_of(&mut self, (page, entry): (&Page, &Entry)) -> Result<Option<(Node, Earlier)>> {
+    async fn base_of(&mut self, (page, entry): (&Page, &Entry)) -> Result<Option<(Node, BaseMatch)>> {
         let Some((pages, earlier)) = &self.base else {
             return Ok(None);
         };
@@ -234,7 +236,7 @@ impl Listing for Pages {
         for entry in entries {
             let base = self.base_of((&page, &entry)).await?;
             let blob = only_blob(&entry.node);
-            let mut stored = Stored::new(&self.repository, entry.node, base);
+            let mut stored = StoredNode::new(&self.repository, entry.node, base);
             let (kept, group) = groups.entry(blob).or_default();
             stored.blob = blob.map(|_| Arc::clone(kept));
             group.push((entry.name, Arc::new(stored) as _));

@@ -9,13 +9,13 @@ use dfs_common::wire::namespace::Attributes;
 use dfs_common::{InodeId, Snapshot, ValidName};
 
 use crate::changes::Writes;
-use crate::cluster::{Cluster, DirectoryReader, Since};
+use crate::cluster::{Baseline, Cluster, DirectoryReader};
 use crate::copy::{Content, History, Inode, Listing, Original};
 use crate::error::Result;
 use crate::format::Node;
 
 #[derive(Debug)]
-struct Shared {
+struct SnapshotSource {
     cluster: Arc<Cluster>,
     snapshot: Snapshot,
     /// Asked for when the first file seems unchanged.
@@ -24,7 +24,7 @@ struct Shared {
 
 #[derive(Clone, Debug)]
 pub(crate) struct InSnapshot {
-    shared: Arc<Shared>,
+    shared: Arc<SnapshotSource>,
     attributes: Attributes,
     node: Node,
 }
@@ -32,7 +32,7 @@ pub(crate) struct InSnapshot {
 impl InSnapshot {
     /// `None`: it is the directory of another volume.
     pub(crate) async fn open(cluster: &Arc<Cluster>, snapshot: &Snapshot, inode: InodeId) -> Result<Option<Self>> {
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(SnapshotSource {
             cluster: Arc::clone(cluster),
             snapshot: snapshot.clone(),
             writes: tokio::sync::OnceCell::new(),
@@ -40,7 +40,7 @@ impl InSnapshot {
         Ok(Self::of(&shared, cluster.describe_one(inode).await?))
     }
 
-    fn of(shared: &Arc<Shared>, (attributes, node): (Attributes, Node)) -> Option<Self> {
+    fn of(shared: &Arc<SnapshotSource>, (attributes, node): (Attributes, Node)) -> Option<Self> {
         (attributes.volume == shared.snapshot.volume).then(|| Self {
             shared: Arc::clone(shared),
             attributes,
@@ -70,7 +70,7 @@ impl Original for InSnapshot {
     }
 
     async fn history(&self, present: &Inode) -> Result<History> {
-        let Shared {
+        let SnapshotSource {
             cluster,
             snapshot,
             writes,
@@ -102,7 +102,7 @@ impl Original for InSnapshot {
     async fn changes(&self) -> Result<Box<dyn Content>> {
         let cluster = &self.shared.cluster;
         let later = cluster.attributes(self.node.inode.original()).await?;
-        let since = Since {
+        let since = Baseline {
             snapshot: self.shared.snapshot.id,
             later: &later,
             other_length: later.length_bytes,
@@ -120,7 +120,7 @@ impl Original for InSnapshot {
 }
 
 struct Entries {
-    shared: Arc<Shared>,
+    shared: Arc<SnapshotSource>,
     directory: InodeId,
     /// `None` after an error.
     reader: Option<DirectoryReader>,
@@ -129,7 +129,7 @@ struct Entries {
 #[async_trait]
 impl Listing for Entries {
     async fn names(&mut self, each: &mut (dyn for<'a> FnMut(&'a ValidName) + Send)) -> Result<()> {
-        let Shared { cluster, snapshot, .. } = &*self.shared;
+        let SnapshotSource { cluster, snapshot, .. } = &*self.shared;
         let mut entries = crate::snapshots::Entries::of(Some(self.directory));
         while entries.peek(cluster).await?.is_some() {
             for entry in entries

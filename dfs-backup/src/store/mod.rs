@@ -16,7 +16,7 @@ use object_store::{GetOptions, GetRange, ObjectMeta, ObjectStore, ObjectStoreExt
 
 use self::http::OBJECT_MAX_BYTES;
 pub use self::location::Location;
-use crate::error::{Error, Fault, Result};
+use crate::error::{Error, Result};
 
 /// The first read of an object, which tells its size. Only packs and manifests can be larger.
 const SMALL_BYTES: u64 = 64 << 10;
@@ -32,14 +32,10 @@ pub(crate) struct Store {
 
 impl Store {
     pub(crate) async fn open(location: &Location) -> Result<Self> {
-        let failed = |reason: String| Error::Store {
-            url: location.to_string(),
-            reason,
-        };
         let (objects, bucket): (Arc<dyn ObjectStore>, _) = match location {
             Location::Directory(path) if !path.is_dir() => return Err(Error::NoRepository(location.to_string())),
             Location::Directory(path) => {
-                let directory = LocalFileSystem::new_with_prefix(path).map_err(|it| failed(it.to_string()))?;
+                let directory = LocalFileSystem::new_with_prefix(path).map_err(|it| Error::of_store(location, &it))?;
                 (Arc::new(directory.with_fsync(true)), None)
             }
             Location::S3 {
@@ -86,20 +82,7 @@ impl Store {
     }
 
     fn failed(&self, error: &object_store::Error) -> Error {
-        Error::Store {
-            url: self.location.to_string(),
-            reason: error.to_string(),
-        }
-    }
-
-    fn unread(&self, name: &str, error: &object_store::Error) -> Error {
-        match error {
-            object_store::Error::NotFound { .. } => Error::Damaged {
-                object: name.to_owned(),
-                fault: Fault::Missing,
-            },
-            _ => self.failed(error),
-        }
+        Error::of_store(&self.location, error)
     }
 
     pub(crate) async fn put(&self, name: &str, parts: impl IntoIterator<Item = Bytes>) -> Result<()> {
@@ -139,7 +122,7 @@ impl Store {
         };
         match read.await {
             Ok(read) => Ok(read),
-            Err(error @ object_store::Error::NotFound { .. }) => Err(self.unread(name, &error)),
+            Err(object_store::Error::NotFound { .. }) => Err(Error::missing(&name)),
             Err(error) => match self.objects.head(&path).await {
                 Ok(found) if found.size <= start || found.size > OBJECT_MAX_BYTES => Err(Error::unreadable(&name)),
                 _ => Err(self.failed(&error)),

@@ -4,10 +4,12 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use dfs_admin::backup::create::{BackupSettings, BackupStop, YEAR};
+use dfs_admin::backup::repository::{BackupCheck, BackupPruning};
+use dfs_admin::backup::restore::{BackupRestoration, ChoiceArgs};
+use dfs_admin::messages::Empty;
 use dfs_backup::Location;
-use dfs_command::args::{plain, seconds_in};
+use dfs_command::args::seconds_in;
 use dfs_command::{ClusterArgs, Format, ShowArgs};
-use dfs_common::Retention;
 
 use crate::calling::Action;
 
@@ -21,32 +23,11 @@ pub(crate) struct RepositoryArgs {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct ChoiceArgs {
-    /// Which backup, by the beginning of its id [default: the newest that lacks no files]
-    #[arg(long, value_name = "ID")]
-    pub(crate) backup: Option<String>,
-    /// The path in the cluster that was backed up, if the repository has several
-    #[arg(long, value_name = "PATH")]
-    pub(crate) of: Option<String>,
-}
-
-#[derive(Debug, Args)]
 pub(crate) struct BackupRestoreArgs {
     #[command(flatten)]
     pub(crate) repository: RepositoryArgs,
-    /// A new or empty directory, on a mount of dfs or anywhere else
-    pub(crate) target: PathBuf,
     #[command(flatten)]
-    pub(crate) choice: ChoiceArgs,
-    /// Only this file or directory of the backup, to the same path below TARGET; may be repeated
-    #[arg(long = "path", value_name = "PATH")]
-    pub(crate) paths: Vec<PathBuf>,
-    /// Replace what TARGET has under the same names
-    #[arg(long)]
-    pub(crate) overwrite: bool,
-    /// Add no users, roles and groups to the cluster
-    #[arg(long)]
-    pub(crate) no_users: bool,
+    pub(crate) request: BackupRestoration,
     /// Write the backup's audit trail to this file, for dfs audit verify
     #[arg(long, value_name = "FILE")]
     pub(crate) audit: Option<PathBuf>,
@@ -84,41 +65,11 @@ pub(crate) enum BackupVerb {
     /// Back up a directory from a snapshot; only what has changed is read and sent
     Create(BackupCreateArgs),
     /// List the backups in a repository
-    List {
-        #[command(flatten)]
-        repository: RepositoryArgs,
-        /// A table for people, or JSON for programs
-        #[arg(short, long, value_enum, default_value_t, value_name = "FORMAT")]
-        output: Format,
-    },
+    List(RepositoryQuery<Empty>),
     /// Read and decrypt everything, and name the files that are lost
-    Check {
-        #[command(flatten)]
-        repository: RepositoryArgs,
-        /// Read only the directories, and see that the packs are there
-        #[arg(long)]
-        quick: bool,
-        /// A table for people, or JSON for programs
-        #[arg(short, long, value_enum, default_value_t, value_name = "FORMAT")]
-        output: Format,
-    },
+    Check(RepositoryQuery<BackupCheck>),
     /// Remove backups, and free what no backup needs
-    Prune {
-        #[command(flatten)]
-        repository: RepositoryArgs,
-        /// What to keep of each path, such as last=3,daily=30,monthly=12 [default: all]
-        #[arg(long, value_name = "RULES", value_parser = plain::<Retention>)]
-        keep: Option<Retention>,
-        /// Remove this backup; may be repeated
-        #[arg(long, value_name = "ID")]
-        remove: Vec<String>,
-        /// Only say what would be removed
-        #[arg(long)]
-        dry_run: bool,
-        /// A table for people, or JSON for programs
-        #[arg(short, long, value_enum, default_value_t, value_name = "FORMAT")]
-        output: Format,
-    },
+    Prune(RepositoryQuery<BackupPruning>),
     /// Restore a backup into a cluster or a local directory, or keep a standby up to date
     Restore(BackupRestoreArgs),
     /// Make a standby cluster writable
@@ -148,4 +99,15 @@ pub(crate) struct BackupCreateArgs {
     pub(crate) every: Option<u32>,
     #[command(flatten)]
     pub(crate) show: ShowArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct RepositoryQuery<R: Args> {
+    #[command(flatten)]
+    pub(crate) repository: RepositoryArgs,
+    #[command(flatten)]
+    pub(crate) request: R,
+    /// A table for people, or JSON for programs
+    #[arg(short, long, value_enum, default_value_t, value_name = "FORMAT")]
+    pub(crate) output: Format,
 }

@@ -1,32 +1,18 @@
 //! Arguments of `dfs conflicts`.
 
 use clap::{Args, Subcommand};
-use dfs_command::{ClusterArgs, ShowArgs};
+use dfs_admin::cluster::conflicts::{ConflictFilter, ConflictRequest};
+use dfs_command::ClusterArgs;
+
+use crate::calling::Query;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConflictsVerb {
     /// List conflicts that are not resolved
-    List {
-        /// Also list resolved ones, as far as they are remembered
-        #[arg(long)]
-        all: bool,
-        /// The same as --output json
-        #[arg(long)]
-        json: bool,
-        #[command(flatten)]
-        show: ShowArgs,
-    },
+    List(JsonQuery<ConflictFilter>),
     /// Show one conflict: which node returned with the other version, where the versions differ,
     /// and what to do
-    Show {
-        /// Number of the conflict, from `dfs conflicts list`
-        id: String,
-        /// The same as --output json
-        #[arg(long)]
-        json: bool,
-        #[command(flatten)]
-        show: ShowArgs,
-    },
+    Show(JsonQuery<ConflictRequest>),
     /// Resolve one conflict, or every open one according to its file's policy
     Resolve(ResolveArgs),
 }
@@ -52,4 +38,13 @@ pub(crate) struct ResolveArgs {
     pub(crate) watch: bool,
     #[command(flatten)]
     pub(crate) cluster: ClusterArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct JsonQuery<R: Args> {
+    #[command(flatten)]
+    pub(crate) query: Query<R>,
+    /// The same as --output json
+    #[arg(long)]
+    pub(crate) json: bool,
 }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use dfs_command::Format;
+use dfs_command::args::ClusterArgs;
 
 const DETAILS: &str = "Keeps owners, modes, times, hard and symbolic links, holes, special files, extended attributes \
     and ACLs, and compares everything at the end. To continue an import, or to add what has changed in SOURCE, run \
@@ -17,7 +18,7 @@ Exit code 0 says that the copy is complete, durable and verified.";
 pub(crate) struct ImportArgs {
     /// The directory to copy; with --old-program, the directory of a stopped cluster
     pub(crate) source: PathBuf,
-    /// The directory on a mount that becomes the copy; it is created if it is missing
+    /// The directory in dfs that becomes the copy; it is created if it is missing
     pub(crate) target: PathBuf,
     /// The dfs that wrote the cluster in SOURCE; it serves the files during the import
     #[arg(long, value_name = "PATH")]
@@ -35,6 +36,8 @@ pub(crate) struct ImportArgs {
     /// for each
     #[arg(long, value_name = "PREFIX")]
     pub(crate) exclude_xattr: Vec<String>,
+    #[command(flatten)]
+    pub(crate) cluster: ClusterArgs,
     /// Output format
     #[arg(short, long, value_enum, default_value_t, value_name = "FORMAT")]
     pub(crate) output: Format,

@@ -1,6 +1,5 @@
 //! Arguments about principals, roles and groups.
 
-use std::fmt::Debug;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};

@@ -39,10 +39,12 @@ pub(crate) struct InventoryArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct CloneArgs {
-    /// A regular file on a mount, also in .snapshots
+    /// A regular file, also in .snapshots
     pub(crate) source: PathBuf,
     /// A new name in the same volume, or a directory for it
     pub(crate) target: PathBuf,
+    #[command(flatten)]
+    pub(crate) cluster: ClusterArgs,
     /// Output format
     #[arg(short, long, value_enum, default_value_t, value_name = "FORMAT")]
     pub(crate) output: dfs_command::args::Format,

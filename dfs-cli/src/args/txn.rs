@@ -16,7 +16,7 @@ pub(crate) enum TxnVerb {
 
 #[derive(Debug, Args)]
 pub(crate) struct TxnRunArgs {
-    /// A directory on a mount. The command starts there, unless you are in it already
+    /// A directory in dfs. The command starts there, unless you are in it already
     #[arg(value_name = "DIR")]
     pub(crate) directory: PathBuf,
     /// Wait for other transactions on this directory before the first attempt, not only after a

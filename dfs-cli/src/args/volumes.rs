@@ -3,6 +3,7 @@
 use clap::Subcommand;
 use dfs_admin::PathRequest;
 use dfs_admin::namespace::quota::QuotaRequest;
+use dfs_admin::namespace::removal::RemovalStart;
 use dfs_admin::namespace::volume::{VolumeRemoval, VolumeRequest};
 use dfs_command::ShowArgs;
 
@@ -28,4 +29,14 @@ pub(crate) enum QuotaVerb {
     List(Query<PathRequest>),
     /// Limit what a user or a group may have in a volume
     Set(Action<QuotaRequest>),
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum RemovalVerb {
+    /// Have the cluster remove a directory with everything in it
+    Start(Action<RemovalStart>),
+    /// List the removals that run, and the last ones that have ended
+    List(ShowArgs),
+    /// Stop a removal; what is left stays
+    Cancel(Action<PathRequest>),
 }

@@ -31,6 +31,9 @@ pub(crate) struct WebArgs {
     /// Callers may keep backups at or below this directory or S3 URL; may be repeated
     #[arg(long, value_name = "URL")]
     pub(crate) repositories: Vec<dfs_backup::Location>,
+    /// Export metrics for Prometheus at this address
+    #[arg(long, value_name = "ADDRESS:PORT")]
+    pub(crate) metrics: Option<SocketAddr>,
     #[command(flatten)]
     pub(crate) cluster: ClusterArgs,
 }

@@ -45,10 +45,8 @@ pub(super) async fn run(directory: &Path, keep_s: Option<u32>, cluster: &Cluster
     }
     let (first, end) = (header.start.records(), header.checkpoint.records);
     if first < end {
-        let (new, path) = (
-            directory.join("new.part"),
-            directory.join(format!("{first:012}-{:012}.{EXTENSION}", end - 1)),
-        );
+        let new = directory.join("new.part");
+        let path = directory.join(format!("{first:012}-{:012}.{EXTENSION}", end - 1));
         write(&new, &header, &segments).with_context(|| new.display().to_string())?;
         fs::rename(&new, &path)
             .and_then(|()| lock.sync_all())

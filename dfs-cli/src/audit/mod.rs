@@ -13,17 +13,14 @@ use dfs_admin::Admin;
 use dfs_command::{Outcome, block_on, output};
 
 use self::export::End;
+use self::show::TailMode;
 use crate::args::audit::AuditVerb;
 
 pub(crate) fn run(verb: &AuditVerb) -> Outcome {
     match verb {
         AuditVerb::Tail { lines, follow, show } => {
-            let then = if *follow {
-                show::Then::Follow
-            } else {
-                show::Then::Return
-            };
-            block_on(show::tail(*lines, then, show))
+            let mode = if *follow { TailMode::Follow } else { TailMode::Return };
+            block_on(show::tail(*lines, mode, show))
         }
         AuditVerb::Search(it) => show::search(it),
         AuditVerb::Export { file, cluster } => block_on(export::export(file, cluster)),

@@ -14,7 +14,7 @@ const FOLLOW_EVERY: Duration = Duration::from_millis(500);
 
 /// What `tail` does once it has shown the last records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Then {
+pub(super) enum TailMode {
     Return,
     /// Shows new ones as they come.
     Follow,
@@ -32,7 +32,7 @@ pub(super) fn search(arguments: &Query<AuditSearch>) -> Outcome {
     })
 }
 
-pub(super) async fn tail(lines: usize, then: Then, show: &ShowArgs) -> Outcome {
+pub(super) async fn tail(lines: usize, mode: TailMode, show: &ShowArgs) -> Outcome {
     let client = config::find(&show.cluster)?.connect_admin().await?;
     let mut paths = Paths::default();
     // Every complete segment has at least one record.
@@ -40,6 +40,7 @@ pub(super) async fn tail(lines: usize, then: Then, show: &ShowArgs) -> Outcome {
     let mut segment = last.saturating_sub(lines as u64);
     let mut shown = None;
     loop {
+        let (open, _) = client.audit_segments(None).await?;
         let found = Segments(segments(&client, segment).await?);
         let all = found.records()?;
         let skipped = match shown {
@@ -48,7 +49,7 @@ pub(super) async fn tail(lines: usize, then: Then, show: &ShowArgs) -> Outcome {
         };
         let records: Vec<_> = all.iter().skip(skipped).collect();
         let views = views(&client, &mut paths, &records, &all).await?;
-        if then == Then::Return {
+        if mode == TailMode::Return {
             client.close().await;
             return output::print(show.output, &views, || views.iter().for_each(print));
         }
@@ -63,7 +64,8 @@ pub(super) async fn tail(lines: usize, then: Then, show: &ShowArgs) -> Outcome {
             () = tokio::time::sleep(FOLLOW_EVERY) => {}
             _ = tokio::signal::ctrl_c() => return Ok(Code::Ok),
         }
-        segment = client.audit_segments(None).await?.0.saturating_sub(1).max(segment);
+        // Any number of segments may have filled meanwhile. The one before them helps with paths.
+        segment = open.saturating_sub(1).max(segment);
     }
 }
 

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use dfs_admin::audit::signed::{TooFew, checkpoint, signers};
-use dfs_audit::{Break, Checkpoint, Continuity, Reached, Segment};
+use dfs_audit::{Break, Checkpoint, Continuity, Extent, Segment};
 use dfs_client::AdminClient;
 use dfs_command::{ClusterArgs, ClusterFile, Code, Failure, Outcome, config, now, output};
 
@@ -126,8 +126,8 @@ impl Witness<'_> {
             }
             for (at, segment) in (first..).zip(segments) {
                 match continuity.read(&Segment::read(&segment)?) {
-                    Ok(Reached::Segment) => {}
-                    Ok(Reached::Checkpoint) => {
+                    Ok(Extent::Segment) => {}
+                    Ok(Extent::Checkpoint) => {
                         self.segment = at;
                         if !continuity.is_compared() {
                             output::complain(

@@ -36,14 +36,12 @@ pub(super) async fn run(admin: &Admin, arguments: &BackupCreateArgs) -> Outcome 
 }
 
 fn print(report: &BackupReport) {
-    let (it, resumed) = (
-        &report.backup,
-        if report.resumed {
-            "; an interrupted one was finished first"
-        } else {
-            ""
-        },
-    );
+    let it = &report.backup;
+    let resumed = if report.resumed {
+        "; an interrupted one was finished first"
+    } else {
+        ""
+    };
     let [size, read, sent] = [it.totals.bytes, report.read_bytes, it.added_bytes].map(output::bytes);
     output::line(&format!(
         "backup {} of {}: {} entries, {size}; {read} read, {sent} sent{resumed}",

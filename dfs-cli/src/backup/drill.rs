@@ -7,15 +7,17 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::Context as _;
+use dfs_admin::admin::Admin;
 use dfs_admin::backup::problems::{Problems, with_progress};
+use dfs_admin::backup::restore::{add_principals, choose, connect, copy_files};
+use dfs_admin::paths::place::Place;
 use dfs_backup::copy::Existing;
-use dfs_backup::format::{Manifest, Totals};
-use dfs_backup::{BackupRestore, Repository, Tally, Target};
+use dfs_backup::format::Totals;
+use dfs_backup::{BackupRestore, Target};
 use dfs_command::{ClusterArgs, Failure, Outcome, files, moment, on_signal, output};
 use dfs_common::time::readable_seconds;
 use serde::Serialize;
 
-use super::restore::{add_principals, choose, connect, copy_files};
 use crate::args::backup::DrillArgs;
 
 #[derive(Debug, Serialize)]
@@ -35,13 +37,11 @@ struct Report {
 /// Runs a verb of `dfs dev` on the scratch cluster, which no other command must take for the
 /// default.
 fn dev(scratch: &Path, arguments: &[&OsStr]) -> Outcome<()> {
-    let mut command = Command::new(std::env::current_exe()?);
-    command
+    let done = Command::new(std::env::current_exe()?)
         .arg("dev")
         .args(arguments)
         .arg("--data")
-        .arg(scratch.join("data"));
-    let done = command
+        .arg(scratch.join("data"))
         .env("XDG_STATE_HOME", scratch.join("state"))
         .env_remove("DFS_CLUSTER")
         .stdin(Stdio::null())
@@ -57,11 +57,7 @@ fn dev(scratch: &Path, arguments: &[&OsStr]) -> Outcome<()> {
 }
 
 /// Returns the recovery time.
-async fn restore_and_compare(
-    scratch: &Path,
-    (repository, manifest): (&Arc<Repository>, &Manifest),
-    tally: &Arc<Tally>,
-) -> Outcome<f64> {
+async fn restore_and_compare(scratch: &Path, restore: &BackupRestore<'_>) -> Outcome<f64> {
     let (began, mount) = (Instant::now(), scratch.join("mount"));
     files::make_directory(&mount)?;
     dev(scratch, &["up".as_ref(), mount.as_ref()])?;
@@ -69,21 +65,17 @@ async fn restore_and_compare(
     let arguments = ClusterArgs {
         cluster: Some(scratch.join("data").join(files::CLUSTER_FILE)),
     };
-    let (cluster, top) = connect(&mount.join("restored"), &arguments).await?;
-    let (target, restore) = (
-        Target::Cluster(Arc::clone(&cluster), top),
-        BackupRestore {
-            repository,
-            manifest,
-            tally,
-        },
-    );
-    add_principals(&restore, &cluster).await?;
-    copy_files(&restore, &target, Existing::Keep, &[]).await?;
+    let admin = Admin::for_command(&arguments);
+    let place = dfs_admin::paths::target::Target::new(&admin, &mount.join("restored"), Place::of_directory)?;
+    let ((_, cluster), top) = (connect(&place).await?, place.inode().await?);
+    let target = Target::Cluster(Arc::clone(&cluster), top);
+    add_principals(restore, &cluster).await?;
+    copy_files(restore, &target, Existing::Keep, &[]).await?;
     let seconds = began.elapsed().as_secs_f64();
-    tally.restart_progress();
+    restore.tally.restart_progress();
+    let total = restore.manifest.root.totals();
     let comparison = async { Ok(restore.compare(&target).await?) };
-    with_progress("comparing", tally, Some(manifest.root.totals()), comparison).await?;
+    with_progress("comparing", restore.tally, Some(total), comparison).await?;
     cluster.close().await;
     Ok(seconds)
 }
@@ -98,7 +90,12 @@ pub(super) async fn run(arguments: &DrillArgs) -> Outcome {
         .prefix("dfs-drill-")
         .tempdir_in(&arguments.scratch);
     let scratch = scratch.with_context(|| arguments.scratch.display().to_string())?.keep();
-    let seconds = restore_and_compare(&scratch, (&repository, &manifest), &tally).await;
+    let restore = BackupRestore {
+        repository: &repository,
+        manifest: &manifest,
+        tally: &tally,
+    };
+    let seconds = restore_and_compare(&scratch, &restore).await;
     match dev(&scratch, &["down".as_ref(), "--force".as_ref()]) {
         Err(failure) if seconds.is_ok() => output::complain(&failure.line()),
         _ => std::fs::remove_dir_all(&scratch).with_context(|| scratch.display().to_string())?,

@@ -12,12 +12,11 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 use dfs_admin::Admin;
-use dfs_backup::{Depth, Pruning};
 use dfs_command::system::runtime;
 use dfs_command::{ClusterArgs, Code, Outcome, output};
 use dfs_common::wire::snapshots::Promotion;
 
-use self::opening::{init, open};
+use self::opening::init;
 use crate::args::backup::BackupVerb;
 
 pub(crate) fn run(verb: &BackupVerb) -> Outcome {
@@ -61,49 +60,13 @@ async fn dispatch(admin: &Admin, verb: &BackupVerb) -> Outcome {
     match verb {
         BackupVerb::Init(arguments) => init(admin, arguments).await,
         BackupVerb::Create(arguments) => create::run(admin, arguments).await,
-        BackupVerb::List { repository, output } => {
-            upkeep::list(admin.backup_list(&opening::request(repository)?).await?, *output)
-        }
-        BackupVerb::Check {
-            repository,
-            quick,
-            output,
-        } => {
-            upkeep::check(
-                &*open(repository).await?,
-                if *quick { Depth::Structure } else { Depth::Data },
-                *output,
-            )
-            .await
-        }
-        BackupVerb::Prune {
-            repository,
-            keep,
-            remove,
-            dry_run,
-            output,
-        } => {
-            let pruning = Pruning {
-                keep: keep.clone(),
-                only: None,
-                remove: remove.iter().cloned().collect(),
-                is_dry_run: *dry_run,
-            };
-            upkeep::prune(&open(repository).await?, &pruning, *output).await
-        }
+        BackupVerb::List(it) => upkeep::list(admin.backup_list(&opening::request(&it.repository)?).await?, it.output),
+        BackupVerb::Check(it) => upkeep::check(admin, it).await,
+        BackupVerb::Prune(it) => upkeep::prune(admin, it).await,
         BackupVerb::Restore(arguments) if arguments.follow => standby::follow(admin, arguments).await,
         BackupVerb::Restore(arguments) => restore::run(admin, arguments).await,
-        BackupVerb::Promote { force, cluster } => {
-            standby::promote(
-                if *force {
-                    Promotion::Forced
-                } else {
-                    Promotion::IfRestored
-                },
-                cluster,
-            )
-            .await
-        }
+        BackupVerb::Promote { force: true, cluster } => standby::promote(Promotion::Forced, cluster).await,
+        BackupVerb::Promote { force: false, cluster } => standby::promote(Promotion::IfRestored, cluster).await,
         BackupVerb::Drill(arguments) => drill::run(arguments).await,
         BackupVerb::Stop(it) => {
             output::line(&admin.backup_stop(&it.request).await?.message);

@@ -5,14 +5,13 @@
 
 use std::time::Duration;
 
+use dfs_admin::backup::restore::LABEL;
 use dfs_backup::Cluster;
 use dfs_command::{Failure, Outcome};
 use dfs_common::wire::meta::SessionStatus;
 use dfs_common::{ErrorCode, Role, SessionId};
 use tokio::time::{Instant, sleep};
 
-/// Ends the label of a restore's session, also in release aee6836f.
-pub(super) const LABEL: &str = "dfs backup restore";
 /// A program that is heard this long after ours began is not about to end.
 const ENDING: Duration = Duration::from_secs(1);
 /// A live session is heard several times in this time.

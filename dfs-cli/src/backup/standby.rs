@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_admin::backup::problems::{Problems, RestoreReport, with_progress};
+use dfs_admin::backup::restore::{connect, find, path_of};
 use dfs_admin::{Admin, Place, Target};
 use dfs_backup::copy::Sample;
 use dfs_backup::{Error, Follower, Tally};
@@ -12,7 +13,6 @@ use dfs_common::wire::snapshots::{Promotion, SnapshotChange, Standby};
 use dfs_common::{ErrorCode, InodeId};
 use tokio::time::{Instant, sleep};
 
-use super::restore::{find, path_of};
 use super::rivals;
 use crate::args::backup::BackupRestoreArgs;
 
@@ -40,14 +40,15 @@ struct FollowerLoop<'a> {
 }
 
 pub(super) async fn follow(admin: &Admin, arguments: &BackupRestoreArgs) -> Outcome {
-    let place = Target::new(admin, &arguments.target, Place::planned)?;
-    let (connection, cluster, repository) = super::restore::open_with(&place, arguments).await?;
+    let place = Target::new(admin, &arguments.request.target, Place::planned)?;
+    let (connection, cluster) = connect(&place).await?;
+    let repository = super::opening::open(&arguments.repository).await?;
 
-    let newest = find(&repository, &arguments.choice).await?.pop();
+    let newest = find(&repository, &arguments.request.choice).await?.pop();
     let follower = Follower {
         cluster: Arc::clone(&cluster),
         target: (InodeId::ROOT, place.names_in(&connection).await?),
-        of: newest.map(|it| it.path).or_else(|| path_of(&arguments.choice)),
+        of: newest.map(|it| it.path).or_else(|| path_of(&arguments.request.choice)),
         repository,
     };
     let mut following = FollowerLoop {
@@ -154,10 +155,8 @@ impl FollowerLoop<'_> {
 }
 
 pub(super) async fn promote(promotion: Promotion, arguments: &ClusterArgs) -> Outcome {
-    let (admin, until) = (
-        config::find(arguments)?.connect_admin().await?,
-        Instant::now() + PATIENCE,
-    );
+    let admin = config::find(arguments)?.connect_admin().await?;
+    let until = Instant::now() + PATIENCE;
     let standby = loop {
         let standby = admin.protection().await?.standby;
         let is_restoring = standby

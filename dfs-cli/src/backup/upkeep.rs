@@ -1,29 +1,24 @@
 //! `dfs backup list`, `check` and `prune`, which need no cluster.
 
-use std::sync::Arc;
+use dfs_admin::admin::Admin;
+use dfs_admin::backup::repository::{BackupCheck, BackupList, BackupPruning, InRepository};
+use dfs_backup::CheckReport;
+use dfs_command::{Code, Failure, Format, Outcome, output};
 
-use dfs_admin::backup::problems::{Problems, with_progress};
-use dfs_admin::backup::repository::BackupList;
-use dfs_backup::{CheckReport, Depth, Pruning, Repository, Tally};
-use dfs_command::{Code, Failure, Format, Outcome, Table, output};
-use serde::Serialize;
+use crate::args::backup::RepositoryQuery;
+use crate::columns::Columns;
 
 pub(super) fn list(BackupList { backups: views, damage }: BackupList, format: Format) -> Outcome {
     output::print(format, &views, || {
-        let mut table = Table::new(&["ID", "TIME", "ENTRIES", "SIZE", "ADDED", "SKIPPED", "PATH"]);
-        for it in &views {
-            let [size, added] = [it.totals.bytes, it.added_bytes].map(output::bytes);
-            table.row([
-                it.id.clone(),
-                it.time.clone(),
-                it.totals.entries.to_string(),
-                size,
-                added,
-                it.skipped.to_string(),
-                it.path.clone(),
-            ]);
-        }
-        table.print();
+        Columns::of(&views)
+            .column("ID", |it| &it.id)
+            .column("TIME", |it| &it.time)
+            .column("ENTRIES", |it| it.totals.entries)
+            .column("SIZE", |it| output::bytes(it.totals.bytes))
+            .column("ADDED", |it| output::bytes(it.added_bytes))
+            .column("SKIPPED", |it| it.skipped)
+            .column("PATH", |it| &it.path)
+            .print();
     })?;
     for error in &damage {
         output::complain(error);
@@ -31,31 +26,16 @@ pub(super) fn list(BackupList { backups: views, damage }: BackupList, format: Fo
     Ok(if damage.is_empty() { Code::Ok } else { Code::Failed })
 }
 
-#[derive(Debug, Serialize)]
-struct CheckView {
-    #[serde(flatten)]
-    report: CheckReport,
-    #[serde(flatten)]
-    problems: Problems,
-}
-
-pub(super) async fn check(repository: &Repository, depth: Depth, format: Format) -> Outcome {
-    let tally = Tally::default();
-    let report = with_progress("checking", &tally, None, async {
-        Ok(dfs_backup::check(repository, depth, &tally).await?)
-    })
-    .await?;
-    let checked = CheckView {
-        report,
-        problems: Problems::of(&tally),
-    };
+pub(super) async fn check(admin: &Admin, it: &RepositoryQuery<BackupCheck>) -> Outcome {
+    let (repository, request) = (super::opening::request(&it.repository)?, it.request.clone());
+    let checked = admin.backup_check(&InRepository { repository, request }).await?;
     let CheckReport {
         backups,
         packs,
         bytes,
         damage,
     } = &checked.report;
-    output::print(format, &checked, || {
+    output::print(it.output, &checked, || {
         let verdict = if damage.is_empty() { "no damage" } else { "DAMAGED" };
         output::line(&format!(
             "{backups} backups in {packs} packs of {}: {verdict}",
@@ -76,13 +56,12 @@ pub(super) async fn check(repository: &Repository, depth: Depth, format: Format)
     }
 }
 
-pub(super) async fn prune(repository: &Arc<Repository>, pruning: &Pruning, format: Format) -> Outcome {
-    let report = dfs_backup::prune(repository, pruning).await?;
-    output::print(format, &report, || {
-        let (is, freed) = (
-            if pruning.is_dry_run { "would be" } else { "is" },
-            output::bytes(report.freed_bytes),
-        );
+pub(super) async fn prune(admin: &Admin, it: &RepositoryQuery<BackupPruning>) -> Outcome {
+    let (repository, request) = (super::opening::request(&it.repository)?, it.request.clone());
+    let report = admin.backup_prune(&InRepository { repository, request }).await?;
+    output::print(it.output, &report, || {
+        let is = if it.request.dry_run { "would be" } else { "is" };
+        let freed = output::bytes(report.freed_bytes);
         for id in &report.removed {
             output::line(&format!("backup {id} {is} removed"));
         }

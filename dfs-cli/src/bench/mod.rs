@@ -9,12 +9,13 @@ use std::time::Duration;
 
 use anyhow::Context;
 use dfs_command::system::runtime;
-use dfs_command::{Failure, Outcome, Table, output};
+use dfs_command::{Failure, Outcome, output};
 use measure::{Row, compare};
 use serde::{Deserialize, Serialize};
 use workload::{Abort, Workload};
 
 use crate::args::observe::BenchArgs;
+use crate::columns::Columns;
 
 /// What `-o json` prints and `--compare` reads. The names are an interface.
 #[derive(Debug, Serialize, Deserialize)]
@@ -73,26 +74,16 @@ fn measure(directory: &Path, limit: Duration) -> Outcome<Vec<Row>> {
 }
 
 fn print(view: &View, earlier: Option<&View>) {
-    let mut head = vec!["WORK", "COUNT", "PER SECOND", "MEDIAN", "P99", "MIB/S"];
+    let mut table = Columns::of(&view.rows)
+        .column("WORK", |it| &it.work)
+        .column("COUNT", |it| it.operations)
+        .column("PER SECOND", |it| format!("{:.0}", it.per_second))
+        .column("MEDIAN", |it| output::duration(it.p50_us))
+        .column("P99", |it| output::duration(it.p99_us))
+        .optional("MIB/S", |it| it.mib_per_second.map(|mib| format!("{mib:.1}")));
     if let Some(earlier) = earlier {
         output::line(&format!("{}, compared with {}", view.directory, earlier.directory));
-        head.push("RATIO");
-    }
-    let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
-    let mut table = Table::new(&head);
-    for row in &view.rows {
-        let mut cells = vec![
-            row.work.clone(),
-            row.operations.to_string(),
-            format!("{:.0}", row.per_second),
-            output::duration(row.p50_us),
-            output::duration(row.p99_us),
-            or_dash(row.mib_per_second.map(|mib| format!("{mib:.1}"))),
-        ];
-        if earlier.is_some() {
-            cells.push(or_dash(row.ratio.map(|ratio| format!("{ratio:.2}"))));
-        }
-        table.row(cells);
+        table = table.optional("RATIO", |it| it.ratio.map(|ratio| format!("{ratio:.2}")));
     }
     table.print();
 }

@@ -9,13 +9,12 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::Context;
 use dfs_command::system::runtime;
 use dfs_command::{ClusterFile, Code, Failure, Outcome, config, files, output};
-use dfs_common::Timestamp;
 use dfs_daemon::running::{self, LocalProcess};
+use itertools::Itertools;
 use part::{Part, name_of};
 use tokio::process::Command;
 use tokio::task::JoinHandle;
@@ -66,11 +65,8 @@ const MACHINE: [&str; 13] = [
 const OLD_LOGS_MAX: usize = 20;
 
 pub(crate) fn run(arguments: &BundleArgs) -> Outcome {
-    let now = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default()
-        .as_secs();
-    let time = output::utc(Timestamp::from_parts(now.cast_signed(), 0));
+    let now = dfs_command::now();
+    let time = output::utc(now);
     let name = format!(
         "dfs-bundle-{}-{}",
         dfs_net::machine::host_name(),
@@ -87,7 +83,7 @@ pub(crate) fn run(arguments: &BundleArgs) -> Outcome {
     let index: String = parts.iter().map(|part| part.line() + "\n").collect();
     let head = format!("dfs {}, {time}\n\n", env!("CARGO_PKG_VERSION"));
     parts.insert(0, Part::text("index.txt", head + &index));
-    let size = write(&to, &name, now, &parts)?;
+    let size = write(&to, &name, now.to_parts().0.cast_unsigned(), &parts)?;
     let incomplete = match parts.iter().filter(|part| part.problem.is_some()).count() {
         0 => String::new(),
         count => format!("; missing or incomplete: {count}, see its index.txt"),
@@ -152,10 +148,7 @@ fn is_part_of(running: &LocalProcess, cluster: &ClusterFile) -> bool {
 }
 
 fn of_machine(cluster: Option<&ClusterFile>, running: &[LocalProcess]) -> Vec<Part> {
-    let processes: Vec<_> = running
-        .iter()
-        .map(|running| format!("{} {}", running.process.pid, running.command))
-        .collect();
+    let mut processes = running.iter().map(|it| format!("{} {}", it.process.pid, it.command));
     let mut parts = vec![Part::text("machine/processes.txt", processes.join("\n") + "\n")];
     let of_processes = running.iter().flat_map(|running| {
         let directory = PathBuf::from(format!("/proc/{}", running.process.pid));
@@ -173,11 +166,9 @@ fn of_machine(cluster: Option<&ClusterFile>, running: &[LocalProcess]) -> Vec<Pa
     let mut logs: BTreeSet<_> = running.iter().filter_map(|running| running.log.clone()).collect();
     // Those of processes that have died are often the most interesting ones.
     logs.extend(logs_in(&files::state_directory()));
-    logs.extend(
-        cluster
-            .into_iter()
-            .flat_map(|loaded| logs_in(&loaded.path.with_file_name("log"))),
-    );
+    if let Some(loaded) = cluster {
+        logs.extend(logs_in(&loaded.path.with_file_name("log")));
+    }
     parts.extend(logs.iter().map(|path| Part::file("logs", path)));
     parts
 }

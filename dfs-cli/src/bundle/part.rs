@@ -39,11 +39,7 @@ impl Part {
     }
 
     pub(super) fn text(name: &str, text: String) -> Self {
-        Self {
-            name: name.to_owned(),
-            content: text.into_bytes(),
-            problem: None,
-        }
+        Self::new::<String>(name.to_owned(), Ok(text.into_bytes()))
     }
 
     /// The output of a command.

@@ -1,7 +1,9 @@
 //! `dfs where`: shows the chunks of a file, their chains, and the members of those.
 
 use dfs_admin::cluster::chunks::WhereView;
-use dfs_command::{Table, output};
+use dfs_command::output;
+
+use crate::columns::Columns;
 
 pub(crate) fn print(view: &WhereView) {
     let chunk_size = view.chunk_size_bytes.map_or(String::new(), |size| {
@@ -13,20 +15,11 @@ pub(crate) fn print(view: &WhereView) {
         view.inode,
         output::bytes(view.length_bytes)
     ));
-    if view.chunks.is_empty() {
-        output::line("no chunks: it has no data of its own");
-        return;
-    }
-    let mut table = Table::new(&["CHUNK", "CHAIN", "EPOCH", "MEMBERS, HEAD FIRST"]);
-    for chunk in &view.chunks {
-        let members = chunk.chain.members.iter();
-        let members = members.map(|member| format!("{} {}", member.name, output::coloured(&member.state)));
-        table.row([
-            chunk.index.to_string(),
-            chunk.chain.id.to_string(),
-            chunk.chain.epoch.to_string(),
-            members.collect::<Vec<_>>().join(", "),
-        ]);
-    }
-    table.print();
+    Columns::of(&view.chunks)
+        .if_empty("no chunks: it has no data of its own")
+        .column("CHUNK", |it| it.index)
+        .column("CHAIN", |it| it.chain.id)
+        .column("EPOCH", |it| it.chain.epoch)
+        .column("MEMBERS, HEAD FIRST", |it| super::tables::members(&it.chain))
+        .print();
 }

@@ -1,17 +1,17 @@
 //! `dfs health` and `dfs events`: what is wrong, what the codes mean, and when findings were raised
 //! and cleared.
 
-use std::collections::BTreeMap;
-
-use dfs_admin::cluster::health::EventsRequest;
+use dfs_admin::cluster::health::{EventView, change_name};
 use dfs_admin::cluster::status::StatusView;
 use dfs_admin::{Admin, Empty};
 use dfs_command::{Code, Format, Outcome, ShowArgs, Table, output};
-use dfs_common::{HealthChange, HealthCode};
+use dfs_common::HealthCode;
 use dfs_health::{Finding, Health, explain, wrap};
+use itertools::Itertools;
 
 use crate::args::health::{HealthArgs, HealthVerb};
-use crate::calling::{self, Query};
+use crate::calling;
+use crate::columns::Columns;
 
 pub(crate) fn run(arguments: &HealthArgs) -> Outcome {
     match &arguments.verb {
@@ -53,10 +53,7 @@ fn print_codes(view: &StatusView) {
 }
 
 fn codes(findings: &[Finding]) -> Table {
-    let mut counts = BTreeMap::<_, usize>::new();
-    for finding in findings {
-        *counts.entry(finding.code).or_default() += 1;
-    }
+    let mut counts = findings.iter().counts_by(|finding| finding.code);
     let mut table = Table::new(&["CODE", "FINDING"]);
     for finding in findings {
         let Some(count) = counts.remove(&finding.code) else {
@@ -147,33 +144,21 @@ fn print_explanation(code: HealthCode, format: Format) -> Outcome {
 fn list(format: Format) -> Outcome {
     let all: Vec<_> = HealthCode::ALL.iter().map(|&code| explain(code)).collect();
     output::print(format, &all, || {
-        output::table(["CODE", "SEVERITY", "MEANING"], &all, |explanation| {
-            [
-                explanation.code.to_string(),
-                explanation.severity.to_string(),
-                explanation.summary.to_owned(),
-            ]
-        });
+        Columns::of(&all)
+            .column("CODE", |it| it.code)
+            .column("SEVERITY", |it| it.severity)
+            .column("MEANING", |it| it.summary)
+            .print();
     })
 }
 
-pub(crate) fn events(arguments: &Query<EventsRequest>) -> Outcome {
-    arguments.print(Admin::events, |views| {
-        let mut table = Table::new(&["TIME", "CHANGE", "CODE", "FINDING"]);
-        for event in views {
-            let change = match event.change {
-                HealthChange::Raised => "raised",
-                HealthChange::Cleared => "cleared",
-            };
-            table.row([
-                event.time.clone(),
-                change.to_owned(),
-                event.code.to_string(),
-                event.detail.clone(),
-            ]);
-        }
-        table.print();
-    })
+pub(crate) fn print_events(events: &[EventView]) {
+    Columns::of(events)
+        .column("TIME", |it| &it.time)
+        .column("CHANGE", |it| change_name(it.change))
+        .column("CODE", |it| it.code)
+        .column("FINDING", |it| &it.detail)
+        .print();
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use dfs_command::{Outcome, output};
 
 use crate::args::ResyncVerb;
 use crate::calling;
+use crate::columns::Columns;
 
 pub(crate) fn run(verb: &ResyncVerb) -> Outcome {
     match verb {
@@ -23,21 +24,15 @@ fn print(view: &ResyncStatus) {
         output::line("nothing is being copied");
         return;
     }
-    output::table(
-        ["CHAIN", "TO", "CHUNKS", "OF", "COPIED", "OF", "DONE"],
-        &view.resyncs,
-        |resync| {
-            [
-                resync.chain.to_string(),
-                resync.to.clone(),
-                resync.chunks_done.to_string(),
-                resync.chunks_total.to_string(),
-                output::bytes(resync.bytes_done),
-                output::bytes(resync.bytes_total),
-                format!("{} %", resync.percent()),
-            ]
-        },
-    );
+    Columns::of(&view.resyncs)
+        .column("CHAIN", |it| it.chain)
+        .column("TO", |it| &it.to)
+        .column("CHUNKS", |it| it.chunks_done)
+        .column("OF", |it| it.chunks_total)
+        .column("COPIED", |it| output::bytes(it.bytes_done))
+        .column("OF", |it| output::bytes(it.bytes_total))
+        .column("DONE", |it| format!("{} %", it.percent()))
+        .print();
     let left = view
         .seconds_left
         .map_or_else(String::new, |seconds| format!(", about {seconds} s"));

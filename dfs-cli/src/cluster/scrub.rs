@@ -5,6 +5,7 @@ use dfs_admin::cluster::scrub::ScrubView;
 use dfs_command::{Code, Outcome, Table, output};
 
 use crate::args::scrub::ScrubVerb;
+use crate::columns::Columns;
 
 pub(crate) fn run(verb: &ScrubVerb) -> Outcome {
     Ok(code(&match verb {
@@ -48,22 +49,16 @@ fn print_status(views: &[ScrubView]) {
 }
 
 fn print_errors(views: &[ScrubView]) {
-    let mut table = Table::new(&[
-        "TIME", "STORAGE", "CHAIN", "CHUNK", "INODE", "FOUND BY", "OUTCOME", "WHAT",
-    ]);
-    for error in views.iter().flat_map(|view| &view.errors) {
-        table.row([
-            error.time.clone(),
-            error.node.clone(),
-            error.chain.map_or_else(|| "-".into(), |chain| chain.to_string()),
-            error.chunk.clone().unwrap_or_else(|| "-".into()),
-            error.inode.map_or_else(|| "-".into(), |inode| inode.to_string()),
-            error.found_by.to_owned(),
-            error.outcome.clone(),
-            error.what.clone(),
-        ]);
-    }
-    table.print();
+    Columns::of(views.iter().flat_map(|view| &view.errors))
+        .column("TIME", |it| &it.time)
+        .column("STORAGE", |it| &it.node)
+        .optional("CHAIN", |it| it.chain)
+        .optional("CHUNK", |it| it.chunk.as_ref())
+        .optional("INODE", |it| it.inode)
+        .column("FOUND BY", |it| it.found_by)
+        .column("OUTCOME", |it| &it.outcome)
+        .column("WHAT", |it| &it.what)
+        .print();
     if views.iter().any(|view| view.lost > 0) {
         output::line(
             "lost: write those blocks again, or restore or remove the file, which find -inum INODE finds. Then: \

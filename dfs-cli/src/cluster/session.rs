@@ -6,6 +6,7 @@ use dfs_command::{Outcome, output};
 
 use crate::args::SessionVerb;
 use crate::calling;
+use crate::columns::Columns;
 
 pub(crate) fn run(verb: &SessionVerb) -> Outcome {
     match verb {
@@ -33,22 +34,13 @@ fn print_one(view: &SessionView) {
 }
 
 fn print(views: &[SessionView]) {
-    if views.is_empty() {
-        output::line("nothing is mounted");
-        return;
-    }
-    output::table(
-        ["SESSION", "MOUNT", "CLIENT", "SINCE", "SILENT", "OPEN FILES"],
-        views,
-        |view| {
-            [
-                view.session.to_string(),
-                view.mount.clone(),
-                view.client.clone().unwrap_or_else(|| "-".to_owned()),
-                view.opened.clone(),
-                format!("{} s", view.silent_ms / 1_000),
-                view.open_files.to_string(),
-            ]
-        },
-    );
+    Columns::of(views)
+        .if_empty("nothing is mounted")
+        .column("SESSION", |it| it.session)
+        .column("MOUNT", |it| &it.mount)
+        .optional("CLIENT", |it| it.client.as_ref())
+        .column("SINCE", |it| &it.opened)
+        .column("SILENT", |it| format!("{} s", it.silent_ms / 1_000))
+        .column("OPEN FILES", |it| it.open_files)
+        .print();
 }

@@ -3,33 +3,30 @@
 use clap::Args;
 use dfs_admin::Method;
 use dfs_admin::cluster::stopping::OkToStop;
-use dfs_command::{Code, Outcome, Table, output};
+use dfs_command::{Code, Outcome, output};
 use dfs_common::Role;
 
 use crate::calling::Query;
+use crate::columns::Columns;
 
 /// A machine is in hundreds of chains.
 const ROWS_MAX: usize = 12;
 
 pub(crate) fn show<R: Args>(arguments: &Query<R>, method: Method<R, OkToStop>) -> Outcome {
-    let view = arguments.answer(method, |view| print(view, view.advice))?;
+    let view = arguments.answer(method, print)?;
     Ok(if view.ok { Code::Ok } else { Code::Degraded })
 }
 
-fn print(view: &OkToStop, advice: &str) {
+fn print(view: &OkToStop) {
     if view.ok {
         return output::line("yes: every chain can be read and written without them");
     }
     if !view.effects.is_empty() {
-        let mut table = Table::new(&["CHAIN", "LEFT IN SYNC", "CONSEQUENCE"]);
-        for effect in view.effects.iter().take(ROWS_MAX) {
-            table.row([
-                effect.chain.to_string(),
-                effect.left.to_string(),
-                effect.consequence.to_owned(),
-            ]);
-        }
-        table.print();
+        Columns::of(view.effects.iter().take(ROWS_MAX))
+            .column("CHAIN", |it| it.chain)
+            .column("LEFT IN SYNC", |it| it.left)
+            .column("CONSEQUENCE", |it| it.consequence)
+            .print();
         if let Some(more @ 1..) = view.effects.len().checked_sub(ROWS_MAX) {
             output::line(&format!("and {more} more chains; -o json has them all"));
         }
@@ -38,5 +35,5 @@ fn print(view: &OkToStop, advice: &str) {
         let kind = if *role == Role::Meta { "metadata" } else { "key" };
         output::line(&format!("the {kind} servers would have no majority"));
     }
-    output::line(&format!("no: {advice}"));
+    output::line(&format!("no: {}", view.advice));
 }

@@ -1,14 +1,10 @@
 //! Prints the status for people.
 
-use dfs_admin::Admin;
-use dfs_admin::cluster::status::{ChainView, ResyncView, StatusView, StorageView};
-use dfs_command::{Outcome, ShowArgs, Table, output};
+use dfs_admin::cluster::status::{ChainMemberView, ChainView, ResyncView, StatusView, StorageView};
+use dfs_command::output;
+use itertools::Itertools;
 
-use crate::calling;
-
-pub(crate) fn show(show: &ShowArgs) -> Outcome {
-    calling::list(show, Admin::status, print_status)
-}
+use crate::columns::Columns;
 
 pub(crate) fn resync_line(resync: &ResyncView) -> String {
     format!(
@@ -23,7 +19,7 @@ pub(crate) fn resync_line(resync: &ResyncView) -> String {
     )
 }
 
-fn print_status(view: &StatusView) {
+pub(crate) fn print_status(view: &StatusView) {
     output::line(&format!(
         "cluster {}   health {}   leader {}   {}",
         view.cluster,
@@ -39,50 +35,34 @@ fn print_status(view: &StatusView) {
         "{} inodes, {} orphans, {} sessions\n",
         view.inodes, view.orphans, view.sessions
     ));
-    let mut meta = Table::new(&["METADATA", "STATE", "ADDRESS", "LOG INDEX", "USED", "TOTAL", "MACHINE"]);
-    for member in &view.meta.members {
-        meta.row([
-            member.name.clone(),
-            output::coloured(member.state),
-            member.address.clone(),
-            member
-                .log_index
-                .map_or_else(|| "-".to_owned(), |index| index.to_string()),
-            member.used_bytes.map_or_else(|| "-".to_owned(), output::bytes),
-            member.total_bytes.map_or_else(|| "-".to_owned(), output::bytes),
-            output::or_dash(member.machine.as_slice()),
-        ]);
-    }
-    meta.print();
+    Columns::of(&view.meta.members)
+        .column("METADATA", |it| &it.name)
+        .column("STATE", |it| output::coloured(it.state))
+        .column("ADDRESS", |it| &it.address)
+        .optional("LOG INDEX", |it| it.log_index)
+        .optional("USED", |it| it.used_bytes.map(output::bytes))
+        .optional("TOTAL", |it| it.total_bytes.map(output::bytes))
+        .optional("MACHINE", |it| it.machine.as_ref())
+        .print();
     output::line("");
     if !view.keys.is_empty() {
-        let mut keys = Table::new(&["KEYS", "STATE", "ADDRESS", "LOG INDEX", "WRAPPER", "MACHINE"]);
-        for server in &view.keys {
-            let known = [
-                server.log_index.map(|it| it.to_string()),
-                server.wrapper.map(|it| it.to_string()),
-                server.machine.clone(),
-            ];
-            let cells = [
-                server.name.clone(),
-                output::coloured(server.state),
-                server.address.clone(),
-            ];
-            keys.row(
-                cells
-                    .into_iter()
-                    .chain(known.map(|cell| cell.unwrap_or_else(|| "-".to_owned()))),
-            );
-        }
-        keys.print();
+        Columns::of(&view.keys)
+            .column("KEYS", |it| &it.name)
+            .column("STATE", |it| output::coloured(it.state))
+            .column("ADDRESS", |it| &it.address)
+            .optional("LOG INDEX", |it| it.log_index)
+            .optional("WRAPPER", |it| it.wrapper)
+            .optional("MACHINE", |it| it.machine.as_ref())
+            .print();
         output::line("");
     }
     print_storage(&view.storage);
     output::line("");
     if !view.gateways.is_empty() {
-        output::table(["GATEWAY", "STATE"], &view.gateways, |gateway| {
-            [gateway.name.clone(), output::coloured(gateway.state)]
-        });
+        Columns::of(&view.gateways)
+            .column("GATEWAY", |it| &it.name)
+            .column("STATE", |it| output::coloured(it.state))
+            .print();
         output::line("");
     }
     print_chains(&view.chains);
@@ -95,35 +75,26 @@ fn print_status(view: &StatusView) {
 }
 
 pub(crate) fn print_storage(nodes: &[StorageView]) {
-    output::table(
-        ["STORAGE", "STATE", "DUTY", "ADDRESS", "USED", "TOTAL", "MACHINE"],
-        nodes,
-        |node| {
-            [
-                node.name.clone(),
-                output::coloured(node.state),
-                node.duty.to_owned(),
-                node.address.clone(),
-                output::bytes(node.used_bytes),
-                output::bytes(node.total_bytes),
-                output::or_dash(node.machine.as_slice()),
-            ]
-        },
-    );
+    Columns::of(nodes)
+        .column("STORAGE", |it| &it.name)
+        .column("STATE", |it| output::coloured(it.state))
+        .column("DUTY", |it| it.duty)
+        .column("ADDRESS", |it| &it.address)
+        .column("USED", |it| output::bytes(it.used_bytes))
+        .column("TOTAL", |it| output::bytes(it.total_bytes))
+        .optional("MACHINE", |it| it.machine.as_ref())
+        .print();
 }
 
 pub(crate) fn print_chains(chains: &[ChainView]) {
-    let mut table = Table::new(&["CHAIN", "EPOCH", "MEMBERS, HEAD FIRST"]);
-    for chain in chains {
-        let members = chain
-            .members
-            .iter()
-            .map(|member| format!("{} {}", member.name, output::coloured(&member.state)));
-        table.row([
-            chain.id.to_string(),
-            chain.epoch.to_string(),
-            members.collect::<Vec<_>>().join(", "),
-        ]);
-    }
-    table.print();
+    Columns::of(chains)
+        .column("CHAIN", |it| it.id)
+        .column("EPOCH", |it| it.epoch)
+        .column("MEMBERS, HEAD FIRST", members)
+        .print();
+}
+
+pub(super) fn members(chain: &ChainView) -> String {
+    let cell = |it: &ChainMemberView| format!("{} {}", it.name, output::coloured(&it.state));
+    chain.members.iter().map(cell).join(", ")
 }

@@ -5,6 +5,7 @@ use std::path::Path;
 use dfs_admin::cluster::verify::FileView;
 use dfs_admin::{Admin, PathRequest, Place, Target};
 use dfs_command::{Code, Outcome, output};
+use itertools::Itertools;
 
 use crate::calling::Query;
 
@@ -12,12 +13,8 @@ use crate::calling::Query;
 const SHOWN: usize = 10;
 
 pub(crate) fn run(arguments: &Query<PathRequest>) -> Outcome {
-    let named = Target::new(
-        &Admin::for_command(&arguments.show.cluster),
-        &arguments.request.path,
-        Place::of,
-    )?
-    .path;
+    let admin = Admin::for_command(&arguments.show.cluster);
+    let named = Target::new(&admin, &arguments.request.path, Place::of)?.path;
     let views = arguments.answer(Admin::verify, |all| print(&named, all))?;
     Ok(if views.iter().any(|view| !view.sound) {
         Code::Failed
@@ -39,20 +36,17 @@ fn print(named: &Path, views: &[FileView]) {
             output::line(&format!("{}: cannot be read: {error}", view.path));
             continue;
         }
-        let replicas = view.replicas.iter();
-        let opened: Vec<String> = replicas
-            .map(|replica| format!("{} {} blocks", replica.name, replica.blocks))
-            .collect();
+        let opened = view
+            .replicas
+            .iter()
+            .map(|it| format!("{} {} blocks", it.name, it.blocks))
+            .join(", ");
         let verdict = match (view.sound, view.missing.is_empty()) {
             (false, _) => "damaged",
             (true, false) => "no damage found, but not everything was checked",
             (true, true) => "sound",
         };
-        let opened = if opened.is_empty() {
-            "no data".to_owned()
-        } else {
-            opened.join(", ")
-        };
+        let opened = if opened.is_empty() { "no data" } else { &opened };
         output::line(&format!("{}: {verdict}: {opened}", view.path));
         for replica in &view.replicas {
             for line in replica.bad.iter().take(SHOWN) {
@@ -81,11 +75,8 @@ fn print(named: &Path, views: &[FileView]) {
             .sum();
         let good = views.len() - bad - partly;
         let rest = [(bad, "damaged or unreadable"), (partly, "not checked on every replica")];
-        let rest: String = rest
-            .iter()
-            .filter(|(count, _)| *count > 0)
-            .flat_map(|(count, what)| [format!(", {count} "), (*what).to_owned()])
-            .collect();
+        let rest = rest.iter().filter(|(count, _)| *count > 0);
+        let rest = rest.map(|(count, what)| format!(", {count} {what}")).join("");
         output::line(&format!(
             "{} files with {blocks} blocks on all replicas: {good} sound{rest}",
             views.len()

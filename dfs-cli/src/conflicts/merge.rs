@@ -50,8 +50,9 @@ pub(super) async fn run(
 
 /// Runs the program and opens its result for reading.
 async fn merge(client: &Client, versions: &Versions, command: &str, directory: &Path) -> Outcome<File> {
-    let [current, other, result] = ["current", "other", "result"].map(|name| directory.join(name));
-    for (which, path) in [(Version::Current, &current), (Version::Other, &other)] {
+    let files = ["current", "other", "result"].map(|name| directory.join(name));
+    let [current, other, result] = &files;
+    for (which, path) in [(Version::Current, current), (Version::Other, other)] {
         let named = || format!("copy of a version at {}", path.display());
         let mut copy = File::create_new(path).await.with_context(named)?;
         client
@@ -60,19 +61,17 @@ async fn merge(client: &Client, versions: &Versions, command: &str, directory: &
             .map_err(Failure::plain)?;
     }
     let id = versions.id();
-    let files = [current, other, result];
     let started = program(command, id, versions.path(), &files).status();
     let status = started.await.context("cannot start sh")?;
-    let [_, _, result] = files;
     let written = if result.is_file() {
-        Written::Result
+        MergeOutput::Result
     } else {
-        Written::Nothing
+        MergeOutput::Nothing
     };
     if let Some(why) = refusal(id, status, written) {
         return Err(Failure::new(why));
     }
-    Ok(File::open(&result).await.context("cannot read the program's result")?)
+    Ok(File::open(result).await.context("cannot read the program's result")?)
 }
 
 /// The program as the shell runs it: with the three files as arguments and in its environment.
@@ -99,17 +98,17 @@ pub(super) fn interrupted(id: ConflictId) -> Failure {
 
 /// What the program left in its directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Written {
+enum MergeOutput {
     Result,
     Nothing,
 }
 
 /// Why the program's result is not accepted, or `None` if it is.
-fn refusal(id: ConflictId, status: ExitStatus, written: Written) -> Option<String> {
+fn refusal(id: ConflictId, status: ExitStatus, written: MergeOutput) -> Option<String> {
     if !status.success() {
         return Some(format!("conflict {id}: the program ended with {status}; it stays open"));
     }
-    (written == Written::Nothing).then(|| {
+    (written == MergeOutput::Nothing).then(|| {
         format!(
             "conflict {id}: the program ended well but wrote no result (its third argument, $DFS_RESULT); it stays open"
         )
@@ -125,12 +124,12 @@ mod tests {
     #[test]
     fn only_success_with_a_result_counts() {
         let status = |code: i32| ExitStatus::from_raw(code << 8);
-        assert_eq!(refusal(ConflictId(3), status(0), Written::Result), None);
-        let silent = refusal(ConflictId(3), status(0), Written::Nothing).unwrap();
+        assert_eq!(refusal(ConflictId(3), status(0), MergeOutput::Result), None);
+        let silent = refusal(ConflictId(3), status(0), MergeOutput::Nothing).unwrap();
         assert!(silent.contains("wrote no result"), "{silent}");
-        let failed = refusal(ConflictId(3), status(7), Written::Result).unwrap();
+        let failed = refusal(ConflictId(3), status(7), MergeOutput::Result).unwrap();
         assert!(failed.contains("exit status: 7"), "{failed}");
-        let killed = refusal(ConflictId(3), ExitStatus::from_raw(9), Written::Result).unwrap();
+        let killed = refusal(ConflictId(3), ExitStatus::from_raw(9), MergeOutput::Result).unwrap();
         assert!(killed.contains("signal: 9"), "{killed}");
     }
 

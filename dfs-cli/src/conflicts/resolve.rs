@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use dfs_admin::cluster::conflicts::{choice, file, find, keep, number};
 use dfs_client::Client;
 use dfs_client::conflicts::Choice;
 use dfs_command::{Code, Failure, Outcome, block_on, config, on_signal, output};
@@ -11,9 +12,7 @@ use dfs_common::conflict::ConflictEntry;
 use dfs_common::{ConflictId, ConflictPolicy, ConflictState, ErrorCode};
 use tokio_util::sync::CancellationToken;
 
-use super::lookup::{find, number};
 use super::merge::{self, interrupted};
-use super::view::readable;
 use crate::args::conflicts::ResolveArgs;
 
 /// Interval between two rounds of `--watch`.
@@ -21,43 +20,24 @@ const LOOK: Duration = Duration::from_secs(5);
 
 /// What the arguments request.
 #[derive(Debug, PartialEq, Eq)]
-enum Wish {
+enum Request {
     Keep(ConflictId, Choice),
     Run(ConflictId, String),
     All { run: Option<String>, watch: bool },
 }
 
-fn choice(text: &str) -> Outcome<Choice> {
-    match text {
-        "current" => Ok(Choice::Current),
-        "other" => Ok(Choice::Other),
-        "both" => Ok(Choice::Both),
-        _ => Err(Failure::usage(format!(
-            "--keep {text:?} is none of current, other, both"
-        ))),
-    }
-}
-
-fn wanted(arguments: &ResolveArgs) -> Outcome<Wish> {
-    let ResolveArgs {
-        id,
-        keep,
-        run,
-        all,
-        watch,
-        cluster: _,
-    } = arguments;
+fn wanted(arguments: &ResolveArgs) -> Outcome<Request> {
+    let ResolveArgs { all, watch, .. } = arguments;
     let usage = |message: &str| Err(Failure::usage(message));
-    let run = run.clone();
-    match (id, keep, run) {
+    match (&arguments.id, &arguments.keep, arguments.run.clone()) {
         (_, Some(_), Some(_)) => usage("--keep chooses and --run merges: give one of them"),
         (Some(_), _, _) if *all => usage("give the number of a conflict or --all, not both"),
         (_, Some(_), _) if *all => usage("with --all, each file's policy decides what to keep: leave out --keep"),
-        (None, None, run) if *all => Ok(Wish::All { run, watch: *watch }),
+        (None, None, run) if *all => Ok(Request::All { run, watch: *watch }),
         _ if *watch => usage("--watch needs --all"),
         (None, _, _) => usage("which conflict? give its number (dfs conflicts list), or --all"),
-        (Some(id), Some(keep), None) => Ok(Wish::Keep(number(id)?, choice(keep)?)),
-        (Some(id), None, Some(run)) => Ok(Wish::Run(number(id)?, run)),
+        (Some(id), Some(keep), None) => Ok(Request::Keep(number(id)?, choice(keep)?)),
+        (Some(id), None, Some(run)) => Ok(Request::Run(number(id)?, run)),
         (Some(_), None, None) => usage("how should it be resolved? --keep current|other|both, or --run COMMAND"),
     }
 }
@@ -97,21 +77,15 @@ struct Resolver {
 }
 
 impl Resolver {
-    async fn run(&self, wanted: &Wish) -> Outcome {
-        match wanted {
-            Wish::Keep(id, choice) => {
-                let entry = self.entry(*id).await?;
-                output::line(&self.keep(&entry, *choice).await?);
-                Ok(Code::Ok)
-            }
-            Wish::Run(id, command) => {
-                let entry = self.entry(*id).await?;
-                output::line(&self.merge(&entry, command).await?);
-                Ok(Code::Ok)
-            }
-            Wish::All { run, watch: false } => Ok(self.all(run.as_deref(), &mut BTreeMap::new()).await?),
-            Wish::All { run, watch: true } => self.watch(run.as_deref()).await,
-        }
+    async fn run(&self, wanted: &Request) -> Outcome {
+        let line = match wanted {
+            Request::Keep(id, choice) => self.keep(&self.entry(*id).await?, *choice).await?,
+            Request::Run(id, command) => self.merge(&self.entry(*id).await?, command).await?,
+            Request::All { run, watch: false } => return self.all(run.as_deref(), &mut BTreeMap::new()).await,
+            Request::All { run, watch: true } => return self.watch(run.as_deref()).await,
+        };
+        output::line(&line);
+        Ok(Code::Ok)
     }
 
     /// The conflict with its file's path.
@@ -197,19 +171,9 @@ impl Resolver {
     }
 
     async fn keep(&self, entry: &ConflictEntry, choice: Choice) -> Outcome<String> {
-        let id = entry.conflict.id;
-        let sibling = tokio::select! {
-            () = self.stop.cancelled() => Err(interrupted(id)),
-            done = self.client.resolve(entry, choice, &self.by) => done.map_err(Failure::plain),
-        }?;
-        let file = file(entry);
-        Ok(match (choice, sibling) {
-            (Choice::Both, Some(path)) => {
-                format!("conflict {id}: {file} stays, the other version is {}", readable(&path))
-            }
-            (Choice::Other, _) => format!("conflict {id}: {file} is the other version now"),
-            _ => format!("conflict {id}: {file} stays as it is"),
-        })
+        let keeping = keep(&self.client, entry, choice, &self.by);
+        let kept = self.stop.run_until_cancelled(keeping).await;
+        kept.ok_or_else(|| interrupted(entry.conflict.id))?
     }
 
     async fn merge(&self, entry: &ConflictEntry, command: &str) -> Outcome<String> {
@@ -222,11 +186,6 @@ impl Resolver {
     }
 }
 
-fn file(entry: &ConflictEntry) -> String {
-    let path = entry.path.as_deref().map(readable);
-    path.unwrap_or_else(|| format!("inode {}", entry.conflict.inode))
-}
-
 #[cfg(test)]
 mod tests {
     use clap::Parser;
@@ -235,7 +194,7 @@ mod tests {
     use crate::args::conflicts::ConflictsVerb;
     use crate::args::{Cli, Verb};
 
-    fn parse(line: &str) -> Outcome<Wish> {
+    fn parse(line: &str) -> Outcome<Request> {
         let line = format!("dfs conflicts resolve {line}");
         let words = line.split(' ').filter(|word| !word.is_empty());
         match Cli::try_parse_from(words).unwrap().verb {
@@ -247,15 +206,15 @@ mod tests {
     #[test]
     fn arguments_say_one_thing() {
         let id = ConflictId(12);
-        let every = |run: Option<&str>, watch| Wish::All {
+        let every = |run: Option<&str>, watch| Request::All {
             run: run.map(str::to_owned),
             watch,
         };
         for (line, expected) in [
-            ("12 --keep current", Wish::Keep(id, Choice::Current)),
-            ("12 --keep other", Wish::Keep(id, Choice::Other)),
-            ("--keep both 12", Wish::Keep(id, Choice::Both)),
-            ("12 --run merge", Wish::Run(id, "merge".into())),
+            ("12 --keep current", Request::Keep(id, Choice::Current)),
+            ("12 --keep other", Request::Keep(id, Choice::Other)),
+            ("--keep both 12", Request::Keep(id, Choice::Both)),
+            ("12 --run merge", Request::Run(id, "merge".into())),
             ("--all", every(None, false)),
             ("--all --run merge --watch", every(Some("merge"), true)),
         ] {

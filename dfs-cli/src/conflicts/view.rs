@@ -1,152 +1,7 @@
 //! Formats conflicts for output. Pure.
 
-use dfs_admin::names::storage_name;
-use dfs_command::Table;
-use dfs_command::output::{self, utc};
-use dfs_common::conflict::ConflictEntry;
-use dfs_common::units::BLOCK_SIZE_BYTES;
-use dfs_common::{ChunkVector, ConflictPolicy, ConflictState, HybridClock, Layout, Resolution};
-use serde::Serialize;
-
-#[derive(Debug, Serialize)]
-pub(super) struct ConflictView {
-    id: u64,
-    /// `null`: the file has no name any more.
-    path: Option<String>,
-    inode: u64,
-    policy: String,
-    /// found (the other version is still being copied), open, resolved
-    state: &'static str,
-    found: String,
-    differing_bytes: u64,
-    chain: u32,
-    chunk: u32,
-    /// The node that returned with the other version.
-    node: String,
-    current: VersionView,
-    other: VersionView,
-    /// What the offsets of the ranges refer to: the file, or the chunk if the file is gone and its
-    /// chunk size unknown.
-    ranges_of: &'static str,
-    ranges: Vec<RangeView>,
-    resolved: Option<ResolutionView>,
-    /// The same as `resolved`, for programs that know it by this name.
-    settled: Option<ResolutionView>,
-    next: String,
-}
-
-/// One of the two versions.
-#[derive(Debug, Serialize)]
-struct VersionView {
-    /// Version vector: the last version of each epoch.
-    vector: String,
-    written: String,
-    /// Distinguishes writes with the same wall-clock time.
-    logical: u32,
-}
-
-#[derive(Debug, PartialEq, Eq, Serialize)]
-struct RangeView {
-    offset: u64,
-    length: u64,
-}
-
-#[derive(Clone, Debug, Serialize)]
-struct ResolutionView {
-    how: Resolution,
-    by: String,
-    at: String,
-}
-
-/// Escapes control characters in a path, which could break the line.
-pub(super) fn readable(path: &[u8]) -> String {
-    output::escaped(&String::from_utf8_lossy(path))
-}
-
-fn version_view(vector: &ChunkVector, at: HybridClock) -> VersionView {
-    VersionView {
-        vector: vector.to_string(),
-        written: utc(at.wall),
-        logical: at.logical,
-    }
-}
-
-/// `layout` is the file's, if it is known.
-pub(super) fn view(entry: &ConflictEntry, layout: Option<&Layout>) -> ConflictView {
-    let conflict = &entry.conflict;
-    let divergence = &conflict.divergence;
-    let start = layout.map_or(0, |layout| layout.chunk_start(divergence.chunk.index));
-    let block = BLOCK_SIZE_BYTES as u64;
-    let ranges: Vec<_> = divergence
-        .blocks
-        .iter()
-        .map(|&(first, count)| RangeView {
-            offset: start + u64::from(first.0) * block,
-            length: u64::from(count) * block,
-        })
-        .collect();
-    let resolved = match &conflict.state {
-        ConflictState::Found | ConflictState::Open => None,
-        ConflictState::Resolved { at, how, by } => Some(ResolutionView {
-            how: *how,
-            by: by.clone(),
-            at: utc(*at),
-        }),
-    };
-    ConflictView {
-        id: conflict.id.0,
-        path: entry.path.as_deref().map(readable),
-        inode: conflict.inode.get(),
-        policy: conflict.policy.to_string(),
-        state: match conflict.state {
-            ConflictState::Found => "found",
-            ConflictState::Open => "open",
-            ConflictState::Resolved { .. } => "resolved",
-        },
-        found: utc(conflict.found_at),
-        differing_bytes: ranges.iter().map(|range| range.length).sum(),
-        chain: divergence.chain.get(),
-        chunk: divergence.chunk.index.get(),
-        node: storage_name(divergence.node),
-        current: version_view(&divergence.chains, divergence.chains_at),
-        other: version_view(&divergence.theirs, divergence.theirs_at),
-        ranges_of: if layout.is_some() { "file" } else { "chunk" },
-        ranges,
-        settled: resolved.clone(),
-        resolved,
-        next: next(entry),
-    }
-}
-
-/// What the user should do next.
-fn next(entry: &ConflictEntry) -> String {
-    let id = entry.conflict.id;
-    let by_hand = format!("dfs conflicts resolve {id} --keep current|other|both");
-    match (&entry.conflict.state, entry.conflict.policy) {
-        (ConflictState::Resolved { .. }, _) => "nothing: it is resolved".into(),
-        _ if entry.path.is_none() => "nothing: the file is gone".into(),
-        (ConflictState::Found, _) => "wait: the other version is still being copied".into(),
-        (ConflictState::Open, ConflictPolicy::KeepBoth) => {
-            format!("a mount keeps both within seconds; without one: dfs conflicts resolve {id} --keep both")
-        }
-        (ConflictState::Open, ConflictPolicy::Application) => {
-            format!("merge them: dfs conflicts resolve {id} --run COMMAND; or choose: {by_hand}")
-        }
-        (ConflictState::Open, ConflictPolicy::LastWriteWins) => format!("choose: {by_hand}"),
-    }
-}
-
-impl ConflictView {
-    fn file(&self) -> String {
-        let path = self.path.clone();
-        path.unwrap_or_else(|| format!("inode {} (gone)", self.inode))
-    }
-
-    fn state_text(&self) -> String {
-        let resolved = self.resolved.as_ref().map(|resolved| resolved.how.to_string());
-        resolved.unwrap_or_else(|| self.state.to_owned())
-    }
-}
+use dfs_admin::cluster::conflicts::{ConflictView, VersionView};
+use dfs_command::{Table, output};
 
 pub(super) fn list_lines(views: &[ConflictView]) -> Vec<String> {
     if views.is_empty() {
@@ -191,14 +46,10 @@ pub(super) fn show_lines(view: &ConflictView) -> Vec<String> {
         output::bytes(view.differing_bytes),
         view.ranges_of
     ));
-    let ranges = view.ranges.iter();
-    lines.extend(ranges.map(|range| {
-        format!(
-            "    bytes {} to {}",
-            range.offset,
-            (range.offset + range.length).saturating_sub(1)
-        )
-    }));
+    for range in &view.ranges {
+        let last = (range.offset + range.length).saturating_sub(1);
+        lines.push(format!("    bytes {} to {last}", range.offset));
+    }
     lines.push(match &view.resolved {
         Some(resolved) => format!("  resolved {}, by {}: {}", resolved.at, resolved.by, resolved.how),
         None => format!("  {}", view.state),
@@ -209,7 +60,16 @@ pub(super) fn show_lines(view: &ConflictView) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use dfs_common::ChunkVector;
+    use dfs_common::ConflictPolicy;
+    use dfs_common::ConflictState;
+    use dfs_common::HybridClock;
+    use dfs_common::Layout;
+    use dfs_common::Resolution;
+    use dfs_common::conflict::ConflictEntry;
     use dfs_common::*;
+
+    use dfs_admin::cluster::conflicts::view;
 
     use super::*;
 

@@ -10,11 +10,12 @@ mod watch;
 
 use dfs_admin::Admin;
 use dfs_admin::feeds::FeedView;
-use dfs_command::{Outcome, Table, block_on, output};
+use dfs_command::{Outcome, block_on};
 use dfs_common::time::readable_seconds;
 
 use crate::args::feed::FeedVerb;
 use crate::calling;
+use crate::columns::Columns;
 
 pub(crate) use self::watch::watch;
 
@@ -29,19 +30,13 @@ pub(crate) fn run(verb: &FeedVerb) -> Outcome {
 }
 
 fn print(views: &[FeedView]) {
-    if views.is_empty() {
-        return output::line("there are no feeds; add one with: dfs feed add NAME [PATH]");
-    }
-    let mut table = Table::new(&["NAME", "PATH", "NEXT ID", "BEHIND", "MAX LAG"]);
-    for view in views {
-        let gap = if view.has_gap { ", after a gap" } else { "" };
-        table.row([
-            view.name.to_string(),
-            view.path.clone().unwrap_or_else(|| "(removed)".to_owned()),
-            view.next.to_string(),
-            format!("{}{gap}", readable_seconds(view.lag_seconds)),
-            readable_seconds(view.max_lag_seconds),
-        ]);
-    }
-    table.print();
+    let gap = |view: &FeedView| if view.has_gap { ", after a gap" } else { "" };
+    Columns::of(views)
+        .if_empty("there are no feeds; add one with: dfs feed add NAME [PATH]")
+        .column("NAME", |it| &it.name)
+        .column("PATH", |it| it.path.as_deref().unwrap_or("(removed)"))
+        .column("NEXT ID", |it| it.next)
+        .column("BEHIND", |it| readable_seconds(it.lag_seconds) + gap(it))
+        .column("MAX LAG", |it| readable_seconds(it.max_lag_seconds))
+        .print();
 }

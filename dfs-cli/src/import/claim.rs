@@ -46,7 +46,7 @@ pub(super) struct Claim {
 
 impl Claim {
     /// `list` is the access list of the source directory.
-    pub(super) fn take(source: &Path, list: Option<String>, target: &Path, mount: &MountEntry) -> Outcome<Self> {
+    pub(super) fn take(source: String, list: Option<String>, target: &Path, mount: &MountEntry) -> Outcome<Self> {
         let named = || target.display().to_string();
         let directory = File::open(target).with_context(named)?;
         if let Err(fs::TryLockError::WouldBlock) = dfs_command::system::lock::take(&directory) {
@@ -66,7 +66,7 @@ impl Claim {
         runs.drain(..runs.len().saturating_sub(RUNS_MAX));
         match now(&directory) {
             Some(began) => runs.push(Run {
-                source: source.display().to_string(),
+                source,
                 began,
                 ended: None,
                 list,
@@ -79,7 +79,7 @@ impl Claim {
             record,
             runs,
         };
-        claim.save(&claim.runs);
+        claim.save();
         Ok(claim)
     }
 
@@ -103,17 +103,16 @@ impl Claim {
     }
 
     /// Records that this run changes nothing more.
-    pub(super) fn end(&self) {
-        let mut runs = self.runs.clone();
-        if let Some(this) = runs.last_mut() {
+    pub(super) fn end(&mut self) {
+        if let Some(this) = self.runs.last_mut() {
             this.ended = now(&self.directory);
         }
-        self.save(&runs);
+        self.save();
     }
 
     /// A user without a home directory can import too.
-    fn save(&self, runs: &[Run]) {
-        if let (Some(record), Ok(text)) = (&self.record, serde_json::to_string(runs)) {
+    fn save(&self) {
+        if let (Some(record), Ok(text)) = (&self.record, serde_json::to_string(&self.runs)) {
             let directory = record.parent().unwrap_or(record);
             let _ = files::make_directory(directory).and_then(|()| files::replace(record, &text));
         }

@@ -20,7 +20,7 @@ use dfs_admin::namespace::access;
 use dfs_admin::paths::place;
 use dfs_backup::copy::{Action, Contents, Copier, Directory, Existing, Options, Original, measure};
 use dfs_backup::format::Totals;
-use dfs_backup::{Excluded, Holes, Lists, LocalSource, LocalTarget, Owners, Problem, Tally};
+use dfs_backup::{Holes, Lists, LocalSource, LocalTarget, Owners, Problem, Tally, XattrFilter};
 use dfs_command::system::runtime;
 use dfs_command::{ClusterArgs, Code, Failure, Outcome, files, output};
 use dfs_common::access::ACCESS_ATTRIBUTE;
@@ -32,6 +32,7 @@ use self::old_cluster::OldCluster;
 use self::progress::with_progress;
 use crate::args::import::ImportArgs;
 use crate::calling;
+use crate::own_mount::OwnMount;
 
 pub(crate) use self::old_cluster::run_tied;
 
@@ -58,14 +59,22 @@ struct Report {
 }
 
 pub(crate) fn run(arguments: &ImportArgs) -> Outcome {
-    let (source, target, mount) = check_paths(arguments)?;
+    OwnMount::with(
+        &arguments.cluster,
+        [&arguments.source, &arguments.target],
+        |paths, own| import(arguments, &paths, own),
+    )
+}
+
+fn import(arguments: &ImportArgs, paths: &[PathBuf; 2], own: &OwnMount) -> Outcome {
+    let (source, target, mount) = check_paths(arguments, paths)?;
     runtime::raise_descriptors();
     let old = arguments.old_program.as_deref();
     let old = old.map(|program| OldCluster::start(program, &source)).transpose()?;
     let tree = old.as_ref().map_or(source.as_path(), OldCluster::mount_point);
-    let excluded = Excluded(arguments.exclude_xattr.clone());
+    let excluded = XattrFilter(arguments.exclude_xattr.clone());
     std::fs::File::open(tree).with_context(|| source.display().to_string())?;
-    let (claim, lists) = claim_target(&source, &excluded, (&target, &mount))?;
+    let (mut claim, lists) = claim_target(&source, own, &excluded, (&target, &mount))?;
     let local_source = LocalSource {
         holes: if old.is_some() { Holes::Zeros } else { Holes::Reported },
         excluded,
@@ -79,6 +88,7 @@ pub(crate) fn run(arguments: &ImportArgs) -> Outcome {
     };
     let workers = usize::from(arguments.jobs);
     let import = Import {
+        mount_point: mount.mount_point,
         source: local_source.open(tree).with_context(|| source.display().to_string())?,
         target: open_target(arguments, lists, &target)?,
         options: Options {
@@ -93,18 +103,14 @@ pub(crate) fn run(arguments: &ImportArgs) -> Outcome {
             .worker_threads(workers + 1)
             .build()?,
     };
-    for path in old
-        .iter()
-        .map(OldCluster::unresolved_conflicts)
-        .collect::<Outcome<Vec<_>>>()?
-        .concat()
-    {
+    let conflicts = old.as_ref().map(OldCluster::unresolved_conflicts).transpose()?;
+    for path in conflicts.unwrap_or_default() {
         let advice = "has an unresolved conflict, and only its current version is copied; resolve it with the old \
                       program, and import again";
         import.tally.report(path.display().to_string(), advice.to_owned());
     }
     let total = import.count()?;
-    let is_stopped = import.run(total, &mount)?.is_err();
+    let is_stopped = import.run(total)?.is_err();
     // Jobs that still run end with their next piece.
     drop(import.runtime);
     if !is_stopped {
@@ -134,8 +140,7 @@ pub(crate) fn run(arguments: &ImportArgs) -> Outcome {
 }
 
 /// Both paths without symlinks, and the mount of the target.
-fn check_paths(arguments: &ImportArgs) -> Outcome<(PathBuf, PathBuf, MountEntry)> {
-    let (source, target) = (&arguments.source, &arguments.target);
+fn check_paths(arguments: &ImportArgs, [source, target]: &[PathBuf; 2]) -> Outcome<(PathBuf, PathBuf, MountEntry)> {
     let source = source
         .canonicalize()
         .map_err(|error| Failure::usage(format!("{}: {error}", source.display())))?;
@@ -169,16 +174,22 @@ fn list_of(path: &Path) -> Outcome<Option<String>> {
 
 /// Makes the target directory. If the source has no access list, it keeps one that an administrator
 /// has given it, but loses one that came from the source.
-fn claim_target(source: &Path, excluded: &Excluded, (target, mount): (&Path, &MountEntry)) -> Outcome<(Claim, Lists)> {
+fn claim_target(
+    source: &Path,
+    own: &OwnMount,
+    excluded: &XattrFilter,
+    (target, mount): (&Path, &MountEntry),
+) -> Outcome<(Claim, Lists)> {
     if let Some(parent) = target.parent() {
         files::make_public_directories(parent)?;
     }
     files::make_directory(target)?;
+    let name = own.as_typed(source.display().to_string());
     if place::Place::of(source).is_err() || excluded.has(ACCESS_ATTRIBUTE.as_bytes()) {
-        return Ok((Claim::take(source, None, target, mount)?, Lists::Unknown));
+        return Ok((Claim::take(name, None, target, mount)?, Lists::Unknown));
     }
     let wanted = list_of(source)?;
-    let claim = Claim::take(source, wanted.clone(), target, mount)?;
+    let claim = Claim::take(name, wanted.clone(), target, mount)?;
     if wanted.is_none() && list_of(target)?.is_some_and(|list| claim.has_copied(&list)) {
         calling::with_admin(&ClusterArgs { cluster: None }, async |admin| {
             let target = dfs_admin::paths::target::Target::new(admin, target, place::Place::of)?;
@@ -196,12 +207,13 @@ fn open_target(arguments: &ImportArgs, lists: Lists, path: &Path) -> Outcome<Arc
             Owners::Required
         },
         lists,
-        excluded: Excluded(arguments.exclude_xattr.clone()),
+        excluded: XattrFilter(arguments.exclude_xattr.clone()),
     };
     Ok(target.open(path).with_context(|| path.display().to_string())?)
 }
 
 struct Import {
+    mount_point: PathBuf,
     source: Arc<dyn Original>,
     target: Arc<dyn Directory>,
     options: Options,
@@ -220,14 +232,14 @@ impl Import {
         Ok(self.tally.done())
     }
 
-    fn run(&self, total: Totals, mount: &MountEntry) -> Outcome<Result<(), Abort>> {
+    fn run(&self, total: Totals) -> Outcome<Result<(), Abort>> {
         // The comparison reads the files that seem to be right.
         let quick = Options {
             contents: Contents::ByTime,
             ..self.options.clone()
         };
         let found = Arc::<Tally>::default();
-        if let Err(stopped) = self.round(["copying", "verifying"], (quick, &found), (total, mount))? {
+        if let Err(stopped) = self.round(["copying", "verifying"], quick, &found, total)? {
             return Ok(Err(stopped));
         }
         let (count, listed) = found.problems();
@@ -241,19 +253,16 @@ impl Import {
             only: is_whole_list.then(|| Arc::new(different)),
             ..self.options.clone()
         };
-        self.round(
-            ["copying what differs", "verifying again"],
-            (again, &self.tally),
-            (total, mount),
-        )
+        self.round(["copying what differs", "verifying again"], again, &self.tally, total)
     }
 
     /// Copies, makes the copy durable, and compares. `found` gets the differences.
     fn round(
         &self,
         [copying, verifying]: [&str; 2],
-        (options, found): (Options, &Arc<Tally>),
-        (total, mount): (Totals, &MountEntry),
+        options: Options,
+        found: &Arc<Tally>,
+        total: Totals,
     ) -> Outcome<Result<(), Abort>> {
         let check = Options {
             action: Action::Check,
@@ -263,7 +272,7 @@ impl Import {
         if let Err(stopped) = self.pass(copying, options, (&self.tally, total)) {
             return Ok(Err(stopped));
         }
-        files::make_durable(&mount.mount_point)?;
+        files::make_durable(&self.mount_point)?;
         Ok(self.pass(verifying, check, (found, total)))
     }
 

@@ -95,14 +95,11 @@ impl OldCluster {
             )
         })?;
         let path = |conflict: &serde_json::Value| match conflict["path"].as_str() {
-            Some(path) => PathBuf::from(path),
+            // From the root, so that it is not taken for a failure to copy the file.
+            Some(path) => Path::new("/").join(path),
             None => PathBuf::from(format!("/inode {}", conflict["inode"])),
         };
-        // From the root, so that it is not taken for a failure to copy the file.
-        Ok(conflicts
-            .iter()
-            .map(|conflict| Path::new("/").join(path(conflict)))
-            .collect())
+        Ok(conflicts.iter().map(path).collect())
     }
 
     fn config(&self) -> PathBuf {
@@ -210,14 +207,11 @@ fn check_program(program: &Path) -> Outcome<PathBuf> {
     // A bare name is a file here if there is one, and otherwise a command.
     let found = program.canonicalize().unwrap_or_else(|_| program.to_owned());
     let version = Command::new(&found).arg("version").stdin(Stdio::null()).output();
-    if version
-        .map_err(|error| refused(error.to_string()))?
-        .stdout
-        .starts_with(b"dfs ")
-    {
-        return Ok(found);
+    match version {
+        Ok(version) if version.stdout.starts_with(b"dfs ") => Ok(found),
+        Ok(_) => Err(refused("this is not a dfs".to_owned())),
+        Err(error) => Err(refused(error.to_string())),
     }
-    Err(refused("this is not a dfs".to_owned()))
 }
 
 /// The servers whose data is on this machine. Any other would start with an empty directory.

@@ -1,12 +1,13 @@
 //! Prints the key servers, the keys, and the evidence of `dfs shred`.
 
-use dfs_admin::keys::retire::{DestroyedVersions, ShredEvidence};
+use dfs_admin::keys::retire::ShredEvidence;
 use dfs_admin::keys::show::{KeyServiceView, VolumeKeysView, describe};
 use dfs_admin::{Admin, Empty};
-use dfs_command::{Code, Outcome, ShowArgs, Table, output};
+use dfs_command::{Code, Outcome, ShowArgs, output};
 use dfs_common::wire::keys::list_versions;
 
 use crate::calling;
+use crate::columns::Columns;
 
 pub(super) fn status(show: &ShowArgs) -> Outcome {
     let view = calling::call(&show.cluster, Admin::keys_status, &Empty {})?;
@@ -15,38 +16,30 @@ pub(super) fn status(show: &ShowArgs) -> Outcome {
     Ok(if is_well { Code::Ok } else { Code::Degraded })
 }
 pub(super) fn print_list(views: &[VolumeKeysView]) {
-    let mut table = Table::new(&["ID", "VOLUME", "CURRENT", "SINCE", "VERSIONS", "RETIRING"]);
-    for view in views {
-        let retiring = view.progress.as_ref().map_or_else(
-            || list_versions(&view.retiring),
-            |progress| format!("{}: {}", list_versions(&view.retiring), describe(progress)),
-        );
-        table.row([
-            view.id.to_string(),
-            view.path.clone().unwrap_or_else(|| "(removed)".to_owned()),
-            view.current.to_string(),
-            view.current_since.clone(),
-            view.versions.to_string(),
-            if retiring.is_empty() { "-".to_owned() } else { retiring },
-        ]);
-    }
-    table.print();
+    Columns::of(views)
+        .column("ID", |it| it.id)
+        .column("VOLUME", |it| it.path.as_deref().unwrap_or("(removed)"))
+        .column("CURRENT", |it| it.current)
+        .column("SINCE", |it| &it.current_since)
+        .column("VERSIONS", |it| it.versions)
+        .optional("RETIRING", |it| match (list_versions(&it.retiring), &it.progress) {
+            (versions, Some(progress)) => Some(format!("{versions}: {}", describe(progress))),
+            (versions, None) => (!versions.is_empty()).then_some(versions),
+        })
+        .print();
 }
 
 fn print_status(view: &KeyServiceView) {
-    let mut table = Table::new(&["SERVER", "STATE", "WRAPPER", "MASTER KEY", "PROBLEM"]);
-    let or_none = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
-    for server in &view.servers {
-        let generation = server.generation.filter(|_| server.has_master_key);
-        table.row([
-            server.name.clone(),
-            output::coloured(server.state),
-            or_none(server.wrapper.map(|wrapper| wrapper.to_string())),
-            or_none(generation.map(|generation| format!("generation {generation}"))),
-            or_none(server.problem.clone()),
-        ]);
-    }
-    table.print();
+    Columns::of(&view.servers)
+        .column("SERVER", |it| &it.name)
+        .column("STATE", |it| output::coloured(it.state))
+        .optional("WRAPPER", |it| it.wrapper)
+        .optional("MASTER KEY", |it| {
+            let generation = it.generation.filter(|_| it.has_master_key)?;
+            Some(format!("generation {generation}"))
+        })
+        .optional("PROBLEM", |it| it.problem.as_ref())
+        .print();
     let has_leader = view.servers.iter().any(|server| server.state == "leader");
     output::paragraph(match (view.serves, has_leader, view.has_custodians) {
         (true, _, true) => "Two custodians can restore the master key.",
@@ -61,16 +54,11 @@ pub(crate) fn print(evidence: &ShredEvidence) {
     for what in &evidence.shredded {
         output::line(&format!("shredded   {what}"));
     }
-    for DestroyedVersions {
-        volume,
-        versions,
-        at,
-        by,
-    } in &evidence.destroyed
-    {
-        let versions = list_versions(versions);
+    for it in &evidence.destroyed {
+        let versions = list_versions(&it.versions);
         output::line(&format!(
-            "destroyed  key version {versions} of volume {volume}, at {at}, by {by}"
+            "destroyed  key version {versions} of volume {}, at {}, by {}",
+            it.volume, it.at, it.by
         ));
     }
     output::line(&format!("confirmed  {}", evidence.confirmed_by.join(", ")));

@@ -3,13 +3,14 @@
 use dfs_admin::Admin;
 use dfs_admin::members::entrance::Entrance;
 use dfs_client::members::check_expiry;
-use dfs_command::{Code, Outcome, ShowArgs, Table, block_on, config, now, output};
+use dfs_command::{Code, Outcome, ShowArgs, block_on, config, now, output};
 use dfs_common::Role;
 use dfs_crypto::Credentials;
 use dfs_crypto::term::Renewal;
 use serde::Serialize;
 
 use crate::args::members::CertVerb;
+use crate::columns::Columns;
 
 #[derive(Debug, Serialize)]
 struct Status {
@@ -87,11 +88,12 @@ async fn status(show: &ShowArgs) -> Outcome {
 }
 
 fn print(status: &Status) {
-    let mut table = Table::new(&["NAME", "STATE", "UNTIL", "RENEWAL"]);
-    for it in &status.certificates {
-        table.row([it.name.as_str(), it.state, &it.until, it.renewal].map(str::to_owned));
-    }
-    table.print();
+    Columns::of(&status.certificates)
+        .column("NAME", |it| &it.name)
+        .column("STATE", |it| it.state)
+        .column("UNTIL", |it| &it.until)
+        .column("RENEWAL", |it| it.renewal)
+        .print();
     if let Some(revoked) = status.revoked.as_ref().filter(|names| !names.is_empty()) {
         output::paragraph(&format!("Earlier certificates are revoked for: {}", revoked.join(", ")));
     }

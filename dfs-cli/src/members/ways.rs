@@ -13,17 +13,12 @@ pub(crate) fn set(verb: &LoginVerb) -> Outcome {
     match verb {
         LoginVerb::Passphrase { name, remove, cluster } => {
             let read = || read_passphrase(&format!("New passphrase of {name}: "));
-            let passphrase = (!remove).then(read).transpose()?;
-            let (name, remove) = (name.clone(), *remove);
-            calling::send(
-                cluster,
-                Admin::user_passphrase,
-                &PassphraseRequest {
-                    name,
-                    passphrase,
-                    remove,
-                },
-            )
+            let request = PassphraseRequest {
+                name: name.clone(),
+                passphrase: (!remove).then(read).transpose()?,
+                remove: *remove,
+            };
+            calling::send(cluster, Admin::user_passphrase, &request)
         }
         LoginVerb::Subject(it) => it.send(Admin::user_subject),
         LoginVerb::Provider {
@@ -36,13 +31,9 @@ pub(crate) fn set(verb: &LoginVerb) -> Outcome {
             ..
         } => block_on(async {
             let authorities = ca.as_deref().map(files::read_text).transpose()?;
-            let client_secret = client_secret
-                .as_deref()
-                .map(files::read_text)
-                .transpose()?
-                .map(Confidential);
+            let client_secret = client_secret.as_deref().map(files::read_text).transpose()?;
             let options = ProviderOptions {
-                client_secret,
+                client_secret: client_secret.map(Confidential),
                 proxy: proxy.clone().map(Confidential),
             };
             let provider = issuer.clone().map(|issuer| Provider {

@@ -3,7 +3,7 @@
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use dfs_admin::Place;
@@ -13,6 +13,7 @@ use rustix::fs::OFlags;
 use serde::Serialize;
 
 use crate::args::snapshot::CloneArgs;
+use crate::own_mount::OwnMount;
 
 #[derive(Debug, Serialize)]
 struct View {
@@ -22,16 +23,24 @@ struct View {
 }
 
 pub(crate) fn run(arguments: &CloneArgs) -> Outcome {
-    let (source, named) = (Place::of_directory(&arguments.source)?, arguments.source.display());
+    OwnMount::with(
+        &arguments.cluster,
+        [&arguments.source, &arguments.target],
+        |paths, own| clone(arguments, paths, own),
+    )
+}
+
+fn clone(arguments: &CloneArgs, [source, target]: [PathBuf; 2], own: &OwnMount) -> Outcome {
+    let (source, named) = (Place::of_directory(&source)?, arguments.source.display());
     let metadata = fs::metadata(&source.path).with_context(|| named.to_string())?;
     if !metadata.is_file() {
         return Err(Failure::usage(format!(
             "{named} is not a regular file; cp -a clones the large files of a tree"
         )));
     }
-    let target = match arguments.source.file_name().filter(|_| arguments.target.is_dir()) {
-        Some(name) => arguments.target.join(name),
-        None => arguments.target.clone(),
+    let target = match arguments.source.file_name().filter(|_| target.is_dir()) {
+        Some(name) => target.join(name),
+        None => target,
     };
     if Place::planned(&target)?.mount != source.mount {
         return Err(Failure::usage(format!(
@@ -49,7 +58,8 @@ pub(crate) fn run(arguments: &CloneArgs) -> Outcome {
         .open(&target);
     let to = to.with_context(|| target.display().to_string())?;
     let view = fill(&from, &to, &target).inspect_err(|_| drop(fs::remove_file(&target)));
-    let view = view.with_context(|| format!("{} is not made", target.display()))?;
+    let mut view = view.with_context(|| format!("{} is not made", target.display()))?;
+    view.path = own.as_typed(view.path);
     output::print(arguments.output, &view, || {
         let [shared, copied] = [view.shared_bytes, view.copied_bytes].map(output::bytes);
         output::line(&match view.copied_bytes {

@@ -2,10 +2,11 @@
 
 use dfs_admin::namespace::du::UsageView;
 use dfs_admin::{Admin, PathRequest};
-use dfs_command::{Code, Outcome, Table, output};
+use dfs_command::{Code, Outcome, output};
 
 use crate::args::feed::DuArgs;
 use crate::calling;
+use crate::columns::Columns;
 
 pub(crate) fn run(arguments: &DuArgs) -> Outcome {
     let (mut views, mut code) = (Vec::new(), Code::Ok);
@@ -33,14 +34,10 @@ pub(crate) fn run(arguments: &DuArgs) -> Outcome {
 }
 
 fn print(views: &[UsageView]) {
-    let mut table = Table::new(&["SIZE", "FILES", "DIRECTORIES", "PATH"]);
-    for UsageView { path, usage } in views {
-        table.row([
-            output::bytes(usage.bytes),
-            usage.files.to_string(),
-            usage.directories.to_string(),
-            path.clone(),
-        ]);
-    }
-    table.print();
+    Columns::of(views)
+        .column("SIZE", |it| output::bytes(it.usage.bytes))
+        .column("FILES", |it| it.usage.files)
+        .column("DIRECTORIES", |it| it.usage.directories)
+        .column("PATH", |it| &it.path)
+        .print();
 }

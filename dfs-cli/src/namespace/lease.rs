@@ -10,6 +10,7 @@ use dfs_daemon::running;
 
 use crate::args::LeaseVerb;
 use crate::calling;
+use crate::columns::Columns;
 
 /// A mount that hangs is the usual reason to look for leases.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -34,11 +35,10 @@ pub(crate) fn run(LeaseVerb::List(arguments): &LeaseVerb) -> Outcome {
 }
 
 fn print(views: &[LeaseView]) {
-    if views.is_empty() {
-        output::line("no mount has a lease on it");
-        return;
-    }
-    output::table(["SESSION", "MOUNT", "LEASE"], views, |view| {
-        [view.session.to_string(), view.mount.clone(), view.lease.to_owned()]
-    });
+    Columns::of(views)
+        .if_empty("no mount has a lease on it")
+        .column("SESSION", |it| it.session)
+        .column("MOUNT", |it| &it.mount)
+        .column("LEASE", |it| it.lease)
+        .print();
 }

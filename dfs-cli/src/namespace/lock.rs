@@ -2,9 +2,10 @@
 
 use dfs_admin::Admin;
 use dfs_admin::namespace::lock::LockView;
-use dfs_command::{Outcome, Table, output};
+use dfs_command::Outcome;
 
 use crate::args::LockVerb;
+use crate::columns::Columns;
 
 pub(crate) fn run(verb: &LockVerb) -> Outcome {
     match verb {
@@ -14,21 +15,14 @@ pub(crate) fn run(verb: &LockVerb) -> Outcome {
 }
 
 fn print(views: &[LockView]) {
-    if views.is_empty() {
-        output::line("the file has no locks");
-        return;
-    }
-    let mut table = Table::new(&["SESSION", "MOUNT", "PROCESS", "CALL", "KIND", "BYTES"]);
-    for view in views {
-        let last = view.last_byte.map_or_else(|| "end".to_owned(), |last| last.to_string());
-        table.row([
-            view.session.to_string(),
-            view.mount.clone(),
-            view.process.to_string(),
-            view.call.to_owned(),
-            view.kind.to_owned(),
-            format!("{} to {last}", view.first_byte),
-        ]);
-    }
-    table.print();
+    let last = |view: &LockView| view.last_byte.map_or_else(|| "end".to_owned(), |last| last.to_string());
+    Columns::of(views)
+        .if_empty("the file has no locks")
+        .column("SESSION", |it| it.session)
+        .column("MOUNT", |it| &it.mount)
+        .column("PROCESS", |it| it.process)
+        .column("CALL", |it| it.call)
+        .column("KIND", |it| it.kind)
+        .column("BYTES", |it| format!("{} to {}", it.first_byte, last(it)))
+        .print();
 }

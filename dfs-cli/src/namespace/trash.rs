@@ -5,6 +5,7 @@ use dfs_admin::namespace::trash::TrashView;
 use dfs_command::{Outcome, output};
 
 use crate::args::TrashVerb;
+use crate::columns::Columns;
 
 pub(crate) fn run(verb: &TrashVerb) -> Outcome {
     match verb {
@@ -15,23 +16,14 @@ pub(crate) fn run(verb: &TrashVerb) -> Outcome {
 }
 
 fn print(views: &[TrashView]) {
-    if views.is_empty() {
-        output::line("the trash has nothing that was removed there; see: dfs policy set --trash");
-        return;
-    }
-    output::table(
-        ["ID", "REMOVED", "BY", "UNTIL", "ENTRIES", "SIZE", "PATH"],
-        views,
-        |view| {
-            [
-                view.id.to_string(),
-                view.removed.clone(),
-                view.removed_by_uid.to_string(),
-                view.until.clone(),
-                view.entries.to_string(),
-                output::bytes(view.length_bytes),
-                view.path.clone(),
-            ]
-        },
-    );
+    Columns::of(views)
+        .if_empty("the trash has nothing that was removed there; see: dfs policy set --trash")
+        .column("ID", |it| it.id)
+        .column("REMOVED", |it| &it.removed)
+        .column("BY", |it| it.removed_by_uid)
+        .column("UNTIL", |it| &it.until)
+        .column("ENTRIES", |it| it.entries)
+        .column("SIZE", |it| output::bytes(it.length_bytes))
+        .column("PATH", |it| &it.path)
+        .print();
 }

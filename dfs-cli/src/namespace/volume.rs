@@ -1,11 +1,12 @@
-//! `dfs volume`: directories with limits of their own.
+//! `dfs volume` and `dfs removal`.
 
 use dfs_admin::Admin;
 use dfs_admin::namespace::volume::{VolumeDetail, VolumeView};
 use dfs_command::{Outcome, Table, output};
 
-use crate::args::volumes::VolumeVerb;
+use crate::args::volumes::{RemovalVerb, VolumeVerb};
 use crate::calling;
+use crate::columns::Columns;
 
 pub(crate) fn run(verb: &VolumeVerb) -> Outcome {
     match verb {
@@ -62,4 +63,25 @@ fn print(views: &[VolumeView]) {
         table.row([view.path.clone()].into_iter().chain(cells));
     }
     table.print();
+}
+
+pub(crate) fn removal(verb: &RemovalVerb) -> Outcome {
+    match verb {
+        RemovalVerb::Start(it) => it.send(Admin::removal_start),
+        RemovalVerb::Cancel(it) => it.send(Admin::removal_cancel),
+        RemovalVerb::List(show) => calling::list(show, Admin::removal_list, |all| {
+            Columns::of(all)
+                .column("PATH", |it| &it.path)
+                .column("BEGAN", |it| &it.began)
+                .column("REMOVED", |it| match it.expected_entries {
+                    Some(expected) => format!("{} of {expected}", it.removed_entries),
+                    None => it.removed_entries.to_string(),
+                })
+                .column("STATE", |it| match &it.error {
+                    Some(why) => format!("failed: {why}"),
+                    None => it.state.to_owned(),
+                })
+                .print();
+        }),
+    }
 }

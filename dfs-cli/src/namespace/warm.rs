@@ -4,8 +4,6 @@ use std::fs::OpenOptions;
 use std::io::{self, Read};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc;
 
 use dfs_admin::paths::place::is_gone;
@@ -24,10 +22,10 @@ const READERS: usize = 8;
 
 #[derive(Debug, Default)]
 struct Totals {
-    files: AtomicU64,
-    bytes: AtomicU64,
-    failed: AtomicU64,
-    clones: AtomicU64,
+    files: u64,
+    bytes: u64,
+    failed: u64,
+    clones: u64,
 }
 
 pub(crate) fn run(arguments: &WarmArgs) -> Outcome {
@@ -37,28 +35,19 @@ pub(crate) fn run(arguments: &WarmArgs) -> Outcome {
         .map(|path| Place::of_directory(path).and_then(|place| Ok((limit_of(&place)?, place))));
     let mut code = Code::Ok;
     for (limit, place) in places.collect::<Outcome<Vec<_>>>()? {
-        let Totals {
-            files,
-            bytes,
-            failed,
-            clones,
-        } = warm(&place)?;
-        let (bytes, named) = (bytes.into_inner(), place.path.display());
-        output::line(&format!(
-            "{named}: read {} files, {}",
-            files.into_inner(),
-            output::bytes(bytes)
-        ));
-        if let clones @ 1.. = clones.into_inner() {
+        let (totals, named) = (warm(&place)?, place.path.display());
+        let size = output::bytes(totals.bytes);
+        output::line(&format!("{named}: read {} files, {size}", totals.files));
+        if let clones @ 1.. = totals.clones {
             output::complain(&format!("{clones} of them are clones, whose shared data is not cached"));
         }
-        if bytes > limit {
+        if totals.bytes > limit {
             output::complain(&format!(
                 "the cache holds only {}; see the mount option cache_size",
                 output::bytes(limit)
             ));
         }
-        if failed.into_inner() > 0 {
+        if totals.failed > 0 {
             code = Code::Failed;
         }
     }
@@ -82,7 +71,7 @@ fn limit_of(place: &Place) -> Outcome<u64> {
 
 fn warm(place: &Place) -> Outcome<Totals> {
     let (sender, receiver) = mpsc::sync_channel::<PathBuf>(READERS);
-    let (receiver, totals) = (Mutex::new(receiver), Totals::default());
+    let (receiver, totals) = (Mutex::new(receiver), Mutex::new(Totals::default()));
     std::thread::scope(|scope| {
         for _ in 0..READERS {
             scope.spawn(|| {
@@ -90,13 +79,15 @@ fn warm(place: &Place) -> Outcome<Totals> {
                 for path in std::iter::from_fn(|| receiver.lock().recv().ok()) {
                     match read(&path, &mut buffer) {
                         Ok(bytes) => {
-                            totals.files.fetch_add(1, Relaxed);
-                            totals.clones.fetch_add(is_clone(&path).into(), Relaxed);
-                            totals.bytes.fetch_add(bytes, Relaxed);
+                            let clones = u64::from(is_clone(&path));
+                            let mut totals = totals.lock();
+                            totals.files += 1;
+                            totals.clones += clones;
+                            totals.bytes += bytes;
                         }
                         Err(error) if is_gone(&error) => {}
                         Err(error) => {
-                            totals.failed.fetch_add(1, Relaxed);
+                            totals.lock().failed += 1;
                             output::complain(&format!("{}: {error}", path.display()));
                         }
                     }
@@ -117,7 +108,7 @@ fn warm(place: &Place) -> Outcome<Totals> {
                 .map(|()| Code::Ok)
         })
     })?;
-    Ok(totals)
+    Ok(totals.into_inner())
 }
 
 fn read(path: &Path, buffer: &mut [u8]) -> io::Result<u64> {

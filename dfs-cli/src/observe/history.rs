@@ -5,36 +5,21 @@ use dfs_command::output;
 use dfs_common::Timestamp;
 use dfs_common::units::readable_size;
 
+use crate::columns::Columns;
+
 #[expect(clippy::cast_sign_loss, reason = "no rate is negative")]
 pub(crate) fn print(view: &HistoryView) {
-    let time = |us: Option<u32>| us.map_or_else(|| "-".into(), |us| output::duration(us.into()));
-    output::table(
-        [
-            "TIME",
-            "REQUESTS/S",
-            "FAILED/S",
-            "READ/S",
-            "WRITTEN/S",
-            "P50",
-            "P99",
-            "USED",
-        ],
-        &view.samples,
-        |it| {
-            [
-                output::utc(Timestamp::from_nanos(
-                    it.start.cast_signed().saturating_mul(1_000_000_000),
-                )),
-                format!("{:.1}", it.requests_per_second),
-                format!("{:.1}", it.failed_per_second),
-                readable_size(it.read_bytes_per_second as u64),
-                readable_size(it.written_bytes_per_second as u64),
-                time(it.p50_us),
-                time(it.p99_us),
-                it.used_bytes.map_or_else(|| "-".into(), readable_size),
-            ]
-        },
-    );
+    let time = |seconds: u64| Timestamp::from_nanos(seconds.cast_signed().saturating_mul(1_000_000_000));
+    Columns::of(&view.samples)
+        .column("TIME", |it| output::utc(time(it.start)))
+        .column("REQUESTS/S", |it| format!("{:.1}", it.requests_per_second))
+        .column("FAILED/S", |it| format!("{:.1}", it.failed_per_second))
+        .column("READ/S", |it| readable_size(it.read_bytes_per_second as u64))
+        .column("WRITTEN/S", |it| readable_size(it.written_bytes_per_second as u64))
+        .optional("P50", |it| it.p50_us.map(f64::from).map(output::duration))
+        .optional("P99", |it| it.p99_us.map(f64::from).map(output::duration))
+        .optional("USED", |it| it.used_bytes.map(readable_size))
+        .print();
     if let Some(it) = &view.capacity {
         let full = it
             .full_in_seconds

@@ -10,20 +10,20 @@ use dfs_daemon::running::local_mounts;
 use serde_json::Value;
 
 use crate::args::traces::{Level as LogLevel, LogsArgs};
+use crate::calling;
 
 const FOLLOW_EVERY: Duration = Duration::from_millis(500);
 
 pub(crate) fn run(arguments: &LogsArgs) -> Outcome {
     block_on(async {
-        let mut sources = Sources::find(&super::local::admin(&arguments.show.cluster)).await?;
+        let mut sources = Sources::find(&calling::observer(&arguments.show.cluster)).await?;
         let here: BTreeSet<_> = local_mounts(&arguments.show.cluster)
             .into_iter()
             .map(|(_, label)| label)
             .collect();
-        let cursor = || {
-            arguments
-                .since
-                .map_or(Cursor::from(0), |since| Cursor::since(since.seconds_ago()))
+        let cursor = || match arguments.since {
+            Some(since) => Cursor::since(since.seconds_ago()),
+            None => Cursor::default(),
         };
         let (mut own, mut relayed, mut silent) = (cursor(), cursor(), BTreeSet::new());
         loop {

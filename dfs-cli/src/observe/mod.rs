@@ -2,7 +2,6 @@
 //! (docs/internals/processes.md).
 
 pub(crate) mod history;
-mod local;
 pub(crate) mod logs;
 pub(crate) mod scrape;
 pub(crate) mod top;

@@ -6,10 +6,11 @@ use std::time::{Duration, Instant};
 use clap::ValueEnum;
 use dfs_admin::Admin;
 use dfs_admin::observe::rows::{Dimension, TopRow};
-use dfs_admin::observe::top::{Top, TopView};
+use dfs_admin::observe::top::Top;
 use dfs_command::system::runtime::runtime;
 use dfs_command::{Code, Format, Outcome, Table, output};
-use dfs_console::{Key, Screen, Sheet};
+use dfs_console::{KeyCode, QUIT, Screen, Sheet};
+use itertools::Itertools;
 
 use crate::args::traces::TopArgs;
 
@@ -36,13 +37,7 @@ pub(crate) fn run(arguments: &TopArgs) -> Outcome {
         &arguments.request,
     ))?;
     if arguments.once || arguments.show.output == Format::Json || !std::io::stdout().is_terminal() {
-        let (sheet, view) = (
-            sheet(&top, 0),
-            TopView {
-                seconds: top.seconds,
-                rows: top.rows(),
-            },
-        );
+        let (sheet, view) = (sheet(&top, 0), top.view());
         runtime.block_on(top.sources.close());
         return output::print(arguments.show.output, &view, || {
             let mut table = Table::new(&sheet.head.iter().map(String::as_str).collect::<Vec<_>>());
@@ -56,17 +51,19 @@ pub(crate) fn run(arguments: &TopArgs) -> Outcome {
         selected = selected.min(rows.len().saturating_sub(1));
         screen.draw(&sheet(&top, selected))?;
         match screen.key(EVERY.saturating_sub(looked.elapsed()))? {
-            Some(Key::Interrupt | Key::Character('q')) => return Ok(Code::Ok),
-            Some(Key::Up) => selected = selected.saturating_sub(1),
-            Some(Key::Down) => selected += 1,
-            Some(Key::Tab) => top.by = next(top.by),
-            Some(Key::Character('s')) => top.order = next(top.order),
-            Some(Key::Enter) if !rows.is_empty() => {
+            Some(QUIT) => return Ok(Code::Ok),
+            Some(KeyCode::Up) => selected = selected.saturating_sub(1),
+            Some(KeyCode::Down) => selected += 1,
+            Some(KeyCode::Tab) => top.by = next(top.by),
+            Some(KeyCode::Char('s')) => top.order = next(top.order),
+            Some(KeyCode::Enter) if !rows.is_empty() => {
                 top.filter.retain(|(dimension, _)| *dimension != top.by);
                 top.filter.push((top.by, rows.swap_remove(selected).name));
                 (top.by, selected) = (within(top.by), 0);
             }
-            Some(Key::Back) => top.by = top.filter.pop().map_or(top.by, |(dimension, _)| dimension),
+            Some(KeyCode::Esc | KeyCode::Backspace) => {
+                top.by = top.filter.pop().map_or(top.by, |(dimension, _)| dimension);
+            }
             _ => {}
         }
         if looked.elapsed() >= EVERY {
@@ -108,12 +105,7 @@ fn sheet(top: &Top, selected: usize) -> Sheet {
     let first = format!("the last {seconds} s, sorted by {}", name_of(&top.order));
     let head = ["REQUESTS/S", "READ/S", "WRITTEN/S", "WAITING", "MEAN", "ERRORS"].map(str::to_owned);
     Sheet {
-        title: [first]
-            .into_iter()
-            .chain(filter)
-            .chain(silent)
-            .collect::<Vec<_>>()
-            .join(", "),
+        title: [first].into_iter().chain(filter).chain(silent).join(", "),
         head: [name_of(&top.by).to_uppercase()].into_iter().chain(head).collect(),
         rows: top.rows().into_iter().map(cells).collect(),
         selected,

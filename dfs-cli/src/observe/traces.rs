@@ -6,19 +6,20 @@ use anyhow::Context;
 use dfs_admin::observe::traces::Edge;
 use dfs_admin::observe::why::nanoseconds;
 use dfs_admin::{Admin, Empty};
-use dfs_command::{ClusterArgs, Code, Failure, Outcome, ShowArgs, Table, block_on, mount_socket, output};
+use dfs_command::{ClusterArgs, Code, Failure, Outcome, ShowArgs, block_on, mount_socket, output};
 use dfs_common::wire::observe::Question;
 use dfs_common::{SpanId, Trace};
 use dfs_daemon::running::local_mounts;
 
 use crate::args::traces::TraceVerb;
 use crate::calling;
+use crate::columns::Columns;
 
 pub(crate) fn run(verb: &TraceVerb) -> Outcome {
     match verb {
         TraceVerb::List(show) => list(show),
         TraceVerb::Graph { dot, show } => {
-            let edges = calling::call_as(&super::local::admin(&show.cluster), Admin::trace_graph, &Empty {})?;
+            let edges = calling::call_as(&calling::observer(&show.cluster), Admin::trace_graph, &Empty {})?;
             output::print(show.output, &edges, || {
                 if *dot { print_dot(&edges) } else { print_edges(&edges) }
             })
@@ -28,15 +29,13 @@ pub(crate) fn run(verb: &TraceVerb) -> Outcome {
 }
 
 fn print_edges(edges: &[Edge]) {
-    output::table(["FROM", "TO", "SPANS", "ERRORS", "MEAN"], edges, |it| {
-        [
-            it.from.clone(),
-            it.to.clone(),
-            it.spans.to_string(),
-            it.errors.to_string(),
-            nanoseconds(it.mean_ns),
-        ]
-    });
+    Columns::of(edges)
+        .column("FROM", |it| &it.from)
+        .column("TO", |it| &it.to)
+        .column("SPANS", |it| it.spans)
+        .column("ERRORS", |it| it.errors)
+        .column("MEAN", |it| nanoseconds(it.mean_ns))
+        .print();
     output::line("Slow and failed requests are all kept, and others only as a sample, so these are no rates.");
 }
 
@@ -85,23 +84,15 @@ async fn follow(command: &[OsString], cluster: &ClusterArgs) -> Outcome {
 }
 
 fn list(show: &ShowArgs) -> Outcome {
-    let listed = calling::call_as(&super::local::admin(&show.cluster), Admin::trace_list, &Empty {})?;
+    let listed = calling::call_as(&calling::observer(&show.cluster), Admin::trace_list, &Empty {})?;
     output::print(show.output, &listed, || {
-        let mut table = Table::new(&["TIME", "MOUNT", "OPERATION", "TOOK", "ERROR", "TRACE"]);
-        for it in &listed {
-            let error = it.error.as_deref().unwrap_or("-");
-            table.row(
-                [
-                    &it.time,
-                    &it.mount,
-                    &it.operation,
-                    &nanoseconds(it.took_ns),
-                    error,
-                    &it.trace,
-                ]
-                .map(str::to_owned),
-            );
-        }
-        table.print();
+        Columns::of(&listed)
+            .column("TIME", |it| &it.time)
+            .column("MOUNT", |it| &it.mount)
+            .column("OPERATION", |it| &it.operation)
+            .column("TOOK", |it| nanoseconds(it.took_ns))
+            .optional("ERROR", |it| it.error.as_ref())
+            .column("TRACE", |it| &it.trace)
+            .print();
     })
 }

@@ -18,7 +18,7 @@ pub(crate) fn run(Query { request, show }: &Query<WhyRequest>) -> Outcome {
         || Ok(show.cluster.clone()),
         |path| Place::unseen(path)?.cluster_arguments(&show.cluster),
     )?;
-    let view = calling::call_as(&super::local::admin(&cluster), Admin::why, request)?;
+    let view = calling::call_as(&calling::observer(&cluster), Admin::why, request)?;
     output::print(show.output, &view, || print(&view))
 }
 

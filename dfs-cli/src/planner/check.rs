@@ -3,13 +3,13 @@
 use dfs_admin::Admin;
 use dfs_admin::planner::check::{PlanRequest, PlanView};
 use dfs_command::{Code, Outcome, Table, output};
-use dfs_planner::{Availability, Goal, Share};
+use dfs_planner::{Availability, Share};
 
 use crate::calling::Query;
 use crate::planner::text::{WIDTH, add_row, print_wrapped};
 
 pub(super) fn run(arguments: &Query<PlanRequest>) -> Outcome {
-    let view = arguments.answer(Admin::plan_check, |view| print(view, &view.goal))?;
+    let view = arguments.answer(Admin::plan_check, print)?;
     Ok(if view.changes.is_empty() {
         Code::Ok
     } else {
@@ -17,8 +17,12 @@ pub(super) fn run(arguments: &Query<PlanRequest>) -> Outcome {
     })
 }
 
-fn print(view: &PlanView, goal: &Goal) {
-    let down = |up: Availability| up.down_a_year().map_or("never".to_owned(), |time| time.to_string());
+pub(super) fn downtime(up: Availability) -> String {
+    up.down_a_year().map_or("never".to_owned(), |time| time.to_string())
+}
+
+fn print(view: &PlanView) {
+    let goal = &view.goal;
     let [metadata, chain] = view.shown;
     let source = if view.refill_is_measured { " (measured now)" } else { "" };
     print_wrapped(&format!(
@@ -33,7 +37,7 @@ fn print(view: &PlanView, goal: &Goal) {
         ("metadata group", metadata),
         ("each chain", chain),
     ] {
-        table.row([what.to_owned(), up.to_string(), down(up)]);
+        table.row([what.to_owned(), up.to_string(), downtime(up)]);
     }
     table.print();
     let sets = match view.copysets {

@@ -6,10 +6,10 @@ use dfs_command::{Outcome, Table, output};
 use dfs_planner::{Availability, Deployment, FailureClass};
 use serde::Serialize;
 
-use super::text::names;
 use super::{check, file};
 use crate::args::planner::{PlanArgs, PlanVerb};
-use crate::planner::text::{WIDTH, add_row, print_wrapped};
+use crate::columns::Columns;
+use crate::planner::text::{WIDTH, add_row, names, print_wrapped};
 
 /// What `-o json` prints. The names are an interface.
 #[derive(Debug, Serialize)]
@@ -36,11 +36,17 @@ struct DeploymentView {
     #[serde(flatten)]
     deployment: Deployment,
     meets_target: bool,
-    percent: f64,
-    percent_with_one_repair_at_a_time: f64,
-    percent_in_one_rack: f64,
-    #[serde(skip)]
-    shown: [Availability; 3],
+    #[serde(rename = "percent", serialize_with = "as_percent")]
+    up: Availability,
+    #[serde(rename = "percent_with_one_repair_at_a_time", serialize_with = "as_percent")]
+    with_one_crew: Availability,
+    #[serde(rename = "percent_in_one_rack", serialize_with = "as_percent")]
+    in_one_rack: Availability,
+}
+
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde calls it")]
+fn as_percent<S: serde::Serializer>(up: &Availability, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_f64(up.percent())
 }
 
 pub(crate) fn run(arguments: &PlanArgs) -> Outcome {
@@ -73,21 +79,12 @@ fn class(goal: &GoalArgs, failure: FailureClass, nodes: Vec<String>) -> ClassVie
     let mut deployments = vec![Deployment::new(failure, 1)];
     let enough = Deployment::for_target(failure, repair.node(), goal.target);
     deployments.extend(enough.filter(|enough| enough.tolerated > 1));
-    let view = |deployment: Deployment| {
-        let shown = [
-            deployment.availability(repair.node()),
-            deployment.with_one_crew(repair),
-            deployment.in_one_rack(repair.node(), goal.beta),
-        ];
-        let [percent, with_one_crew, in_one_rack] = shown.map(Availability::percent);
-        DeploymentView {
-            deployment,
-            meets_target: shown[0].meets(goal.target),
-            percent,
-            percent_with_one_repair_at_a_time: with_one_crew,
-            percent_in_one_rack: in_one_rack,
-            shown,
-        }
+    let view = |deployment: Deployment| DeploymentView {
+        deployment,
+        meets_target: deployment.availability(repair.node()).meets(goal.target),
+        up: deployment.availability(repair.node()),
+        with_one_crew: deployment.with_one_crew(repair),
+        in_one_rack: deployment.in_one_rack(repair.node(), goal.beta),
     };
     ClassView {
         failure,
@@ -168,25 +165,15 @@ fn print_rules(classes: &[ClassView]) {
 
 fn print_availability(classes: &[ClassView], goal: &GoalArgs) {
     let rack = format!("ALL IN ONE RACK (BETA {})", goal.beta);
-    let mut table = Table::new(&["FAILURE", "NEEDED", "UP", "DOWN A YEAR", "REPAIRED ONE BY ONE", &rack]);
-    for DeploymentView {
-        deployment,
-        meets_target,
-        shown,
-        ..
-    } in classes.iter().flat_map(|class| &class.deployments)
-    {
-        let [up, with_one_crew, in_one_rack] = shown;
-        let down = up.down_a_year().map_or("never".to_owned(), |time| time.to_string());
-        table.row([
-            deployment.failure.to_string(),
-            format!("{} of {}", deployment.quorum, deployment.replicas),
-            format!("{up}{}", if *meets_target { " *" } else { "" }),
-            down,
-            with_one_crew.to_string(),
-            in_one_rack.to_string(),
-        ]);
-    }
-    table.print();
+    let needed = |it: &DeploymentView| format!("{} of {}", it.deployment.quorum, it.deployment.replicas);
+    let up = |it: &DeploymentView| format!("{}{}", it.up, if it.meets_target { " *" } else { "" });
+    Columns::of(classes.iter().flat_map(|class| &class.deployments))
+        .column("FAILURE", |it| it.deployment.failure)
+        .column("NEEDED", needed)
+        .column("UP", up)
+        .column("DOWN A YEAR", |it| check::downtime(it.up))
+        .column("REPAIRED ONE BY ONE", |it| it.with_one_crew)
+        .column(&rack, |it| it.in_one_rack)
+        .print();
     output::line("* meets the target, if nodes fail independently of each other");
 }

@@ -16,15 +16,10 @@ pub(crate) fn run(arguments: &RiskArgs) -> Outcome {
         output::document(EXAMPLE.trim_end());
         return Ok(Code::Ok);
     }
+    let cpu = arguments.cpu.clone();
     let view = match &arguments.topology {
         Some(path) => of_file(&file::read(path)?),
-        None => calling::call(
-            &arguments.show.cluster,
-            Admin::risk,
-            &RiskRequest {
-                cpu: arguments.cpu.clone(),
-            },
-        )?,
+        None => calling::call(&arguments.show.cluster, Admin::risk, &RiskRequest { cpu })?,
     };
     output::print(arguments.show.output, &view, || print(&view))
 }

@@ -2,10 +2,11 @@
 
 use dfs_admin::Admin;
 use dfs_admin::principals::s3::KeyView;
-use dfs_command::{Outcome, Table, output};
+use dfs_command::{Outcome, output};
 
 use crate::args::gateway::{S3KeyVerb, S3LimitVerb, S3Verb};
 use crate::calling;
+use crate::columns::Columns;
 
 pub(crate) fn manage(verb: &S3Verb) -> Outcome {
     match verb {
@@ -28,13 +29,12 @@ pub(crate) fn manage(verb: &S3Verb) -> Outcome {
 }
 
 fn print_keys(views: &[KeyView]) {
-    if views.is_empty() {
-        return output::line("no access key is valid; make one: dfs s3 key add USER");
-    }
-    let mut table = Table::new(&["ACCESS KEY", "USER", "PERMISSIONS", "ISSUED", "UNTIL"]);
-    for view in views {
-        let cells = [&view.access_key, &view.user, &view.permissions, &view.issued].map(Clone::clone);
-        table.row(cells.into_iter().chain([output::or_dash(view.until.as_slice())]));
-    }
-    table.print();
+    Columns::of(views)
+        .if_empty("no access key is valid; make one: dfs s3 key add USER")
+        .column("ACCESS KEY", |it| &it.access_key)
+        .column("USER", |it| &it.user)
+        .column("PERMISSIONS", |it| &it.permissions)
+        .column("ISSUED", |it| &it.issued)
+        .optional("UNTIL", |it| it.until.as_ref())
+        .print();
 }

@@ -1,15 +1,14 @@
 //! `dfs token`: gives, lists, checks and revokes tokens.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use dfs_admin::principals::token::TokenView;
 use dfs_admin::{Admin, Empty};
-use dfs_command::{ClusterArgs, Code, Failure, Outcome, Table, block_on, config, files, output};
+use dfs_command::{ClusterArgs, Code, Failure, Outcome, block_on, config, files, output};
 use dfs_common::{ClusterId, UserId};
 use dfs_crypto::token::{self, Claims};
 
 use crate::args::access::TokenVerb;
 use crate::calling;
+use crate::columns::Columns;
 
 pub(crate) fn run(verb: &TokenVerb) -> Outcome {
     match verb {
@@ -61,8 +60,8 @@ fn cluster_in(text: &str) -> Outcome<ClusterId> {
 }
 
 fn verify(text: &str, keys: &str, cluster: ClusterId) -> Outcome<Claims> {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Ok(token::verify(text, keys, cluster, now.as_secs()).map_err(dfs_common::Error::from)?)
+    let now_s = dfs_command::now().to_parts().0.cast_unsigned();
+    Ok(token::verify(text, keys, cluster, now_s).map_err(dfs_common::Error::from)?)
 }
 
 /// Also asks the cluster whether the token was revoked.
@@ -86,21 +85,13 @@ fn verify_with_cluster(text: &str, cluster: &ClusterArgs) -> Outcome<Claims> {
 }
 
 fn print(views: &[TokenView]) {
-    if views.is_empty() {
-        output::line("no token is valid");
-        return;
-    }
-    let mut table = Table::new(&["ID", "FROM", "TO", "PERMISSIONS", "UNTIL", "PATH"]);
-    for view in views {
-        let cells = [
-            &view.id,
-            &view.user,
-            &view.holder,
-            &view.permissions,
-            &view.until,
-            &view.path,
-        ];
-        table.row(cells.map(Clone::clone));
-    }
-    table.print();
+    Columns::of(views)
+        .if_empty("no token is valid")
+        .column("ID", |it| &it.id)
+        .column("FROM", |it| &it.user)
+        .column("TO", |it| &it.holder)
+        .column("PERMISSIONS", |it| &it.permissions)
+        .column("UNTIL", |it| &it.until)
+        .column("PATH", |it| &it.path)
+        .print();
 }

@@ -11,11 +11,11 @@ use dfs_command::{Code, Failure, Outcome, block_on, config};
 use dfs_common::{CertificateIssue, NodeName, UserId};
 use dfs_setup::members::issuing::{check_target, issue};
 
-use crate::args::principals::{PrincipalVerb, UserVerb};
+use crate::args::principals::PrincipalVerb;
 use crate::calling::{self, Action};
 
 /// The operations for one kind of principal.
-struct Methods<R> {
+pub(crate) struct Methods<R> {
     noun: &'static str,
     add: Method<R, PrincipalView>,
     list: Method<Empty, Vec<PrincipalView>>,
@@ -26,59 +26,44 @@ struct Methods<R> {
     remove: Method<NameRequest, Receipt>,
     token: Method<PrincipalToken, NewToken>,
 }
-pub(crate) fn user(verb: &UserVerb) -> Outcome {
-    match verb {
-        UserVerb::Any(verb) => run(
-            verb,
-            &Methods {
-                noun: "user",
-                add: Admin::user_add,
-                list: Admin::user_list,
-                show: Admin::user_show,
-                set: Admin::user_set,
-                disable: Admin::user_disable,
-                enable: Admin::user_enable,
-                remove: Admin::user_remove,
-                token: Admin::user_token,
-            },
-        ),
-        UserVerb::Login(verb) => crate::members::ways::set(verb),
-    }
-}
-pub(crate) fn service(verb: &PrincipalVerb<PrincipalRequest>) -> Outcome {
-    run(
-        verb,
-        &Methods {
-            noun: "service",
-            add: Admin::service_add,
-            list: Admin::service_list,
-            show: Admin::service_show,
-            set: Admin::service_set,
-            disable: Admin::service_disable,
-            enable: Admin::service_enable,
-            remove: Admin::service_remove,
-            token: Admin::service_token,
-        },
-    )
-}
-pub(crate) fn host(verb: &PrincipalVerb<HostRequest>) -> Outcome {
-    run(
-        verb,
-        &Methods {
-            noun: "host",
-            add: Admin::host_add,
-            list: Admin::host_list,
-            show: Admin::host_show,
-            set: Admin::host_set,
-            disable: Admin::host_disable,
-            enable: Admin::host_enable,
-            remove: Admin::host_remove,
-            token: Admin::host_token,
-        },
-    )
-}
 
-fn run<R: Args>(verb: &PrincipalVerb<R>, methods: &Methods<R>) -> Outcome {
+pub(crate) const USERS: Methods<PrincipalRequest> = Methods {
+    noun: "user",
+    add: Admin::user_add,
+    list: Admin::user_list,
+    show: Admin::user_show,
+    set: Admin::user_set,
+    disable: Admin::user_disable,
+    enable: Admin::user_enable,
+    remove: Admin::user_remove,
+    token: Admin::user_token,
+};
+
+pub(crate) const SERVICES: Methods<PrincipalRequest> = Methods {
+    noun: "service",
+    add: Admin::service_add,
+    list: Admin::service_list,
+    show: Admin::service_show,
+    set: Admin::service_set,
+    disable: Admin::service_disable,
+    enable: Admin::service_enable,
+    remove: Admin::service_remove,
+    token: Admin::service_token,
+};
+
+pub(crate) const HOSTS: Methods<HostRequest> = Methods {
+    noun: "host",
+    add: Admin::host_add,
+    list: Admin::host_list,
+    show: Admin::host_show,
+    set: Admin::host_set,
+    disable: Admin::host_disable,
+    enable: Admin::host_enable,
+    remove: Admin::host_remove,
+    token: Admin::host_token,
+};
+
+pub(crate) fn run<R: Args>(verb: &PrincipalVerb<R>, methods: &Methods<R>) -> Outcome {
     let noun = methods.noun;
     match verb {
         PrincipalVerb::Add { described, to } => add(described, to.as_deref(), methods),

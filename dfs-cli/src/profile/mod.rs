@@ -14,6 +14,7 @@ use serde::Serialize;
 use work::{Row, Work};
 
 use crate::args::observe::ProfileArgs;
+use crate::columns::Columns;
 use crate::observe::scrape;
 
 /// What `-o json` prints. The names are an interface.
@@ -93,24 +94,15 @@ fn print(view: &View) {
         output::bytes(view.read_bytes),
         output::bytes(view.written_bytes)
     ));
-    if view.operations.is_empty() {
-        output::line("no program used the mount");
-        return;
-    }
-    output::table(
-        ["% TIME", "TIME", "OPERATION", "COUNT", "MEAN", "P50", "P99", "ERRORS"],
-        &view.operations,
-        |row| {
-            [
-                format!("{:.1}", row.share_percent),
-                output::duration(1e6 * row.total_seconds),
-                row.operation.clone(),
-                row.count.to_string(),
-                output::duration(row.mean_us),
-                output::duration(row.p50_us),
-                output::duration(row.p99_us),
-                row.errors.to_string(),
-            ]
-        },
-    );
+    Columns::of(&view.operations)
+        .if_empty("no program used the mount")
+        .column("% TIME", |it| format!("{:.1}", it.share_percent))
+        .column("TIME", |it| output::duration(1e6 * it.total_seconds))
+        .column("OPERATION", |it| &it.operation)
+        .column("COUNT", |it| it.count)
+        .column("MEAN", |it| output::duration(it.mean_us))
+        .column("P50", |it| output::duration(it.p50_us))
+        .column("P99", |it| output::duration(it.p99_us))
+        .column("ERRORS", |it| it.errors)
+        .print();
 }

@@ -52,7 +52,7 @@ impl Clock {
     }
 }
 
-pub(super) fn run(arguments: &RecordArgs) -> Outcome {
+pub(crate) fn run(arguments: &RecordArgs) -> Outcome {
     let directory = place::Place::of_directory(&arguments.directory)?.path;
     let probed = directory.join(format!(".dfs-probe-{:x}", dfs_tasks::trace::process()));
     let mut probe = Probe {
@@ -85,15 +85,11 @@ pub(super) fn run(arguments: &RecordArgs) -> Outcome {
         Ok(file.lock().write_all(line.as_bytes()).with_context(named)?)
     };
     block_on(async {
-        let (stop, sources) = (
-            dfs_command::system::signals::on_signal()?,
-            Sources::of_cluster(&Admin::for_command(&arguments.cluster)).await?,
-        );
+        let stop = dfs_command::system::signals::on_signal()?;
+        let sources = Sources::of_cluster(&Admin::for_command(&arguments.cluster)).await?;
         output::line(&format!("recording to {}; for the figures: dfs sla report", named()));
-        let (probes, clock) = (
-            Arc::new(Probes::default()),
-            Clock(moment::now().to_parts().0, Instant::now()),
-        );
+        let probes = Arc::new(Probes::default());
+        let clock = Clock(moment::now().to_parts().0, Instant::now());
         let counted = Arc::clone(&probes);
         std::thread::spawn(move || keep_probing(probe, &counted));
         let ended = tokio::select! {
@@ -183,18 +179,14 @@ async fn record_probes(probes: &Probes, clock: Clock, append: &impl Fn(&Second) 
 
 /// `names` has the operations that are recorded so far.
 fn is_plausible(outcomes: &Outcomes, names: &mut BTreeSet<String>) -> bool {
-    let Outcomes {
-        operation,
-        failed,
-        buckets,
-    } = outcomes;
+    let (operation, buckets) = (&outcomes.operation, &outcomes.buckets);
     if names.len() < OPERATIONS_MAX && operation.len() <= NAME_MAX_BYTES {
         names.insert(operation.clone());
     }
     let is_bucket = |(bound, count): &(u32, u64)| BUCKETS_US.contains(bound) && *count <= REQUESTS_MAX;
     names.contains(operation)
         && buckets.iter().all(is_bucket)
-        && *failed <= buckets.iter().map(|(_, count)| count).sum::<u64>()
+        && outcomes.failed <= buckets.iter().map(|(_, count)| count).sum::<u64>()
 }
 
 async fn record_requests(mut sources: Sources, clock: Clock, append: &impl Fn(&Second) -> Outcome<()>) -> Outcome<()> {
@@ -216,10 +208,8 @@ async fn record_requests(mut sources: Sources, clock: Clock, append: &impl Fn(&S
                 recorded.remove(&quietest);
             }
             for interval in report.intervals {
-                let (claimed, last) = (
-                    interval.ended.to_parts().0,
-                    recorded.entry((from, report.process)).or_default(),
-                );
+                let claimed = interval.ended.to_parts().0;
+                let last = recorded.entry((from, report.process)).or_default();
                 let second = if claimed.abs_diff(now) <= LATE_MAX_S {
                     claimed.min(now)
                 } else {
@@ -229,13 +219,8 @@ async fn record_requests(mut sources: Sources, clock: Clock, append: &impl Fn(&S
                 if interval.sequence > last.0 && (second >= clock.0 || last.0 > 0) {
                     let counts = interval.outcomes.into_iter().filter(|it| is_plausible(it, &mut names));
                     let counts = counts.map(|it| {
-                        (
-                            it.operation,
-                            Counts {
-                                failed: it.failed,
-                                by_us: it.buckets.into_iter().collect(),
-                            },
-                        )
+                        let (failed, by_us) = (it.failed, it.buckets.into_iter().collect());
+                        (it.operation, Counts { failed, by_us })
                     });
                     lines.add(Second {
                         second,

@@ -40,7 +40,7 @@ struct View<'a> {
     series: Vec<&'a Second>,
 }
 
-pub(super) fn run(arguments: &SlaArgs) -> Outcome {
+pub(crate) fn run(arguments: &SlaArgs) -> Outcome {
     let path = super::file::path(arguments.file.as_deref(), &arguments.show.cluster)?;
     let now = moment::now();
     let (series, damaged_lines) = super::file::read(
@@ -56,10 +56,8 @@ pub(super) fn run(arguments: &SlaArgs) -> Outcome {
         operations_per_second: arguments.tps.into(),
         mtbf_hours: arguments.mtbf.get(),
     };
-    let (mut report, period) = (
-        Report::new(&series, objectives),
-        (first.second, last.second.saturating_add(1)),
-    );
+    let mut report = Report::new(&series, objectives);
+    let period = (first.second, last.second.saturating_add(1));
     for name in ALWAYS_LISTED {
         report
             .operations

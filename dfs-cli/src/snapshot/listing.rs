@@ -12,30 +12,25 @@ use serde::Serialize;
 
 use crate::args::snapshot::InventoryArgs;
 use crate::calling;
+use crate::columns::Columns;
 
 pub(crate) fn print(list: &SnapshotList) {
     if list.volumes.is_empty() {
         return output::line("there are no snapshots");
     }
-    let text = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
-    let size = |bytes: Option<u64>| text(&bytes.map(output::bytes));
-    output::table(
-        ["VOLUME", "NAME", "CREATED", "EXCLUSIVE", "HELD UNTIL"],
-        &list.snapshots,
-        |it| {
-            [
-                text(&it.volume_path),
-                it.name.clone(),
-                it.created_at.clone(),
-                size(it.exclusive_bytes),
-                text(&it.held_until),
-            ]
-        },
-    );
+    Columns::of(&list.snapshots)
+        .optional("VOLUME", |it| it.volume_path.as_ref())
+        .column("NAME", |it| &it.name)
+        .column("CREATED", |it| &it.created_at)
+        .optional("EXCLUSIVE", |it| it.exclusive_bytes.map(output::bytes))
+        .optional("HELD UNTIL", |it| it.held_until.as_ref())
+        .print();
     output::line("");
-    output::table(["VOLUME", "IN SNAPSHOTS ONLY", "SCHEDULE"], &list.volumes, |it| {
-        [text(&it.path), size(it.held_bytes), text(&it.schedule)]
-    });
+    Columns::of(&list.volumes)
+        .optional("VOLUME", |it| it.path.as_ref())
+        .optional("IN SNAPSHOTS ONLY", |it| it.held_bytes.map(output::bytes))
+        .optional("SCHEDULE", |it| it.schedule.as_ref())
+        .print();
 }
 
 #[derive(Debug, Serialize)]
@@ -69,22 +64,12 @@ pub(crate) fn inventory(InventoryArgs { named, cluster }: &InventoryArgs) -> Out
                 .ok_or_else(|| Failure::new("the volume has no snapshot; make one: dfs snapshot create PATH"))?,
         };
         // Only administrators may ask.
-        let principals = at
-            .cluster
-            .client
-            .principals()
-            .await
-            .map(|it| it.all)
-            .unwrap_or_default();
-        let users: BTreeMap<u32, &str> = principals
-            .iter()
-            .map(|it| (it.user.uid, it.user.name.as_str()))
-            .collect();
-        let (taken_at, mut out, mut written) = (
-            output::utc(snapshot.created_at),
-            BufWriter::new(std::io::stdout().lock()),
-            Ok(()),
-        );
+        let principals = at.cluster.client.principals().await;
+        let users = principals.iter().flat_map(|it| &it.all).map(|it| &it.user);
+        let users: BTreeMap<u32, &str> = users.map(|it| (it.uid, it.name.as_str())).collect();
+        let taken_at = output::utc(snapshot.created_at);
+        let mut out = BufWriter::new(std::io::stdout().lock());
+        let mut written = Ok(());
         let print = |path: &[u8], it: &Attributes| {
             let line = Line {
                 snapshot: snapshot.name.as_str(),
@@ -114,33 +99,20 @@ pub(crate) fn inventory(InventoryArgs { named, cluster }: &InventoryArgs) -> Out
             written.is_ok()
         };
         let cluster = admin.session(&at.cluster, "dfs inventory").await?;
-        let walked = async {
-            let top = cluster.resolve(snapshot.inode(at.anchor), &at.names).await?;
-            let top = top.ok_or_else(|| {
-                Failure::new(format!("{} is not in snapshot {}", named.path.display(), snapshot.name))
-            })?;
-            Ok(dfs_backup::inventory(&cluster, top, print).await?)
-        };
-        let walked: Outcome<()> = walked.await;
+        let top = cluster.resolve(snapshot.inode(at.anchor), &at.names).await?;
+        let missing = || Failure::new(format!("{} is not in snapshot {}", named.path.display(), snapshot.name));
+        let walked = dfs_backup::inventory(&cluster, top.ok_or_else(missing)?, print).await;
         match written.and_then(|()| out.flush()) {
             Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => Err(error.into()),
-            _ => walked.map(|()| Code::Ok),
+            _ => Ok(walked.map(|()| Code::Ok)?),
         }
     })
 }
 
 pub(super) fn print_changes(changes: &[ChangeView]) {
-    for ChangeView {
-        change,
-        kind,
-        path,
-        from,
-    } in changes
-    {
-        let (from, slash) = (
-            from.as_ref().map_or_else(String::new, |from| format!("{from} -> ")),
-            if *kind == "directory" { "/" } else { "" },
-        );
-        output::line(&format!("{change:<9}{from}{path}{slash}"));
+    for it in changes {
+        let from = it.from.as_ref().map_or_else(String::new, |from| format!("{from} -> "));
+        let slash = if it.kind == "directory" { "/" } else { "" };
+        output::line(&format!("{:<9}{from}{}{slash}", it.change, it.path));
     }
 }

@@ -80,18 +80,16 @@ impl Changes<'_> {
         let mut left = vec![(PathBuf::new(), Layer::Merged, fs::metadata(self.lower).ok())];
         let mut directories = Vec::new();
         while let Some((directory, layer, old)) = left.pop() {
-            let entries = fs::read_dir(self.upper.join(&directory))?
-                .map(|entry| entry.and_then(|entry| Ok((entry.file_name(), entry.metadata()?))));
-            let entries = entries.collect::<io::Result<BTreeMap<_, _>>>()?;
+            let entries = moves::list(self.upper, &directory)?;
             if layer == Layer::Opaque {
                 for (name, _) in self.transaction.read_dir(&directory).await? {
-                    if !entries.contains_key(&name) {
-                        self.remove(&directory.join(name)).await?;
+                    let path = directory.join(name);
+                    if !entries.contains_key(&path) {
+                        self.remove(&path).await?;
                     }
                 }
             }
-            for (name, new) in entries {
-                let path = directory.join(name);
+            for (path, new) in entries {
                 let old = self.entry(&path, &new).await?;
                 if new.is_dir() {
                     let is_opaque = is_opaque(&self.upper.join(&path));
@@ -116,10 +114,8 @@ impl Changes<'_> {
         while !left.is_empty() {
             let obstacle = |to: &Path| left.keys().find(|from| from.starts_with(to) || to.starts_with(from));
             let free = left.iter().find(|(_, to)| obstacle(to).is_none()).map(|(from, _)| from);
-            let (is_free, next) = (
-                free.is_some(),
-                free.or_else(|| left.values().find_map(|to| obstacle(to))),
-            );
+            let is_free = free.is_some();
+            let next = free.or_else(|| left.values().find_map(|to| obstacle(to)));
             let Some((from, to)) = next.cloned().and_then(|from| left.remove_entry(&from)) else {
                 break;
             };

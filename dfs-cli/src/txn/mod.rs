@@ -8,6 +8,7 @@ mod moves;
 mod overlay;
 mod run;
 
+use dfs_admin::admin::Admin;
 use dfs_command::Outcome;
 
 use crate::args::txn::TxnVerb;
@@ -15,6 +16,6 @@ use crate::args::txn::TxnVerb;
 pub(crate) fn run(verb: &TxnVerb) -> Outcome {
     match verb {
         TxnVerb::Run(arguments) => run::run(arguments),
-        TxnVerb::List(show) => list::run(show),
+        TxnVerb::List(show) => crate::calling::list(show, Admin::txn_list, |all| list::print(all)),
     }
 }

@@ -52,7 +52,7 @@ pub(super) fn find(upper: &Path, lower: &Path) -> io::Result<Origins> {
     Ok(origins)
 }
 
-fn list(top: &Path, directory: &Path) -> io::Result<Entries> {
+pub(super) fn list(top: &Path, directory: &Path) -> io::Result<Entries> {
     let entry = |it: fs::DirEntry| Ok((directory.join(it.file_name()), it.metadata()?));
     fs::read_dir(top.join(directory))?
         .map(|it| it.and_then(entry))
@@ -71,7 +71,7 @@ fn add_tree(top: &Path, first: (PathBuf, Metadata), all: &mut Entries) -> io::Re
 }
 
 /// What a move leaves as it is.
-fn print(it: &Metadata) -> (bool, u64, i64, i64) {
+fn fingerprint(it: &Metadata) -> (bool, u64, i64, i64) {
     (it.is_file(), it.len(), it.mtime(), it.mtime_nsec())
 }
 
@@ -137,26 +137,24 @@ impl Layers<'_> {
         let has_content = |(_, it): &(&PathBuf, &Metadata)| it.is_file() || it.is_symlink();
         let mut alike: BTreeMap<_, BTreeSet<&PathBuf>> = BTreeMap::new();
         for (path, old) in self.hidden.iter().filter(has_content) {
-            alike.entry(print(old)).or_default().insert(path);
+            alike.entry(fingerprint(old)).or_default().insert(path);
         }
         // Those that may have stayed choose first.
         let mut files: Vec<_> = self.new.iter().filter(has_content).collect();
         files.sort_by_key(|(path, _)| !self.hidden.contains_key(*path));
         let mut origins = Origins::new();
         for (path, new) in files {
-            let candidates = alike.entry(print(new)).or_default();
+            let candidates = alike.entry(fingerprint(new)).or_default();
             let mut order: Vec<_> = candidates.iter().copied().collect();
             order.sort_by_key(|&old| (old == path, likeness(old, path)));
             for old in order.into_iter().rev() {
                 if is_same_content(&self.upper.join(path), &self.lower.join(old))? {
                     candidates.remove(old);
-                    origins.insert(
-                        path.clone(),
-                        Origin {
-                            path: old.clone(),
-                            is_rewritten: false,
-                        },
-                    );
+                    let origin = Origin {
+                        path: old.clone(),
+                        is_rewritten: false,
+                    };
+                    origins.insert(path.clone(), origin);
                     break;
                 }
             }
@@ -174,15 +172,10 @@ impl Layers<'_> {
         let mut origins = Origins::new();
         for (to, new) in self.new.iter().filter(|(_, new)| new.is_file()) {
             if let Some(&path) = origin_inode(&self.upper.join(to)).and_then(|inode| paths.get(&inode)) {
-                let is_rewritten = print(new) != print(&self.hidden[path])
+                let is_rewritten = fingerprint(new) != fingerprint(&self.hidden[path])
                     || !is_same_content(&self.upper.join(to), &self.lower.join(path))?;
-                origins.insert(
-                    to.clone(),
-                    Origin {
-                        path: path.clone(),
-                        is_rewritten,
-                    },
-                );
+                let path = path.clone();
+                origins.insert(to.clone(), Origin { path, is_rewritten });
             }
         }
         Ok(self.take(origins))

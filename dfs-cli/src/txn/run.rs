@@ -23,6 +23,7 @@ use super::changes::{Author, Changes};
 use super::input::Input;
 use super::overlay::{self, Overlay};
 use crate::args::txn::TxnRunArgs;
+use crate::own_mount::OwnMount;
 
 /// The kernel's times of files lag behind its clock.
 const CLOCK_TICK: Duration = Duration::from_millis(20);
@@ -39,7 +40,23 @@ struct Job<'a> {
 }
 
 pub(super) fn run(arguments: &TxnRunArgs) -> Outcome {
-    let place = Place::of_directory(&arguments.directory)?;
+    let program = Path::new(arguments.command.first().context("no command")?);
+    let status = OwnMount::with(&arguments.cluster, [&arguments.directory], |[directory], _| {
+        transact(arguments, program, &directory)
+    })?;
+    if status.success() {
+        return Ok(Code::Ok);
+    }
+    output::complain(&format!(
+        "{} has failed ({status}); nothing is changed",
+        program.display()
+    ));
+    // As a shell reports it.
+    std::process::exit(status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or(0)))
+}
+
+fn transact(arguments: &TxnRunArgs, program: &Path, directory: &Path) -> Outcome<ExitStatus> {
+    let place = Place::of_directory(directory)?;
     if !place.path.is_dir() {
         return Err(Failure::usage(format!(
             "{} is not a directory",
@@ -54,7 +71,6 @@ pub(super) fn run(arguments: &TxnRunArgs) -> Outcome {
     let mut options = dfs_command::client_options::client_options(&loaded, "dfs txn run")?;
     options.token = token;
     let is_root = rustix::process::geteuid().is_root() && UserId::of(loaded.credentials()?.name()).is_none();
-    let program = Path::new(arguments.command.first().context("no command")?);
     let name = || program.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let job = Job {
         arguments,
@@ -70,22 +86,13 @@ pub(super) fn run(arguments: &TxnRunArgs) -> Outcome {
     };
     let input = Input::note();
     overlay::enter_namespace()?;
-    let status = block_on(async {
+    block_on(async {
         let dfs = FileSystem::from(Client::connect(options).await?);
         let stop = dfs_command::system::signals::on_signal()?;
         let status = job.until_committed(&dfs, &input, &stop).await;
         let _ = dfs.close().await;
         status
-    })?;
-    if status.success() {
-        return Ok(Code::Ok);
-    }
-    output::complain(&format!(
-        "{} has failed ({status}); nothing is changed",
-        program.display()
-    ));
-    // As a shell reports it.
-    std::process::exit(status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or(0)))
+    })
 }
 
 /// `./script` means the caller's directory if it is there, as it does in a shell.

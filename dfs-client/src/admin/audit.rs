@@ -1,12 +1,9 @@
 //! Calls about the audit trail.
 
-use std::time::Duration;
-
 use dfs_common::wire::audit::{AuditAnswer, AuditRequest, AuditSettings};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update};
 use dfs_common::{InodeId, MetaId, Result};
 use tokio::task::JoinSet;
-use tokio::time::Instant;
 
 use super::{AdminClient, mismatch};
 
@@ -46,8 +43,7 @@ impl AdminClient {
     }
 
     pub async fn set_audit(&self, settings: AuditSettings) -> Result<AuditSettings> {
-        let what = || "the settings of the audit trail".to_owned();
-        self.have_done(&Update::SetAudit(settings).once(), Duration::ZERO, &what)
+        self.have_done(Update::SetAudit(settings), "the settings of the audit trail")
             .await?;
         Ok(settings)
     }
@@ -61,8 +57,7 @@ impl AdminClient {
     }
 
     pub async fn set_audit_days(&self, days: u32) -> Result<()> {
-        let what = || "the settings of the audit trail".to_owned();
-        self.have_done(&Update::SetAuditDays(days).once(), Duration::ZERO, &what)
+        self.have_done(Update::SetAuditDays(days), "the settings of the audit trail")
             .await
     }
 
@@ -95,10 +90,8 @@ impl AdminClient {
     }
 
     async fn ask_audit(&self, request: AuditRequest) -> Result<AuditAnswer> {
-        let what = || "the audit trail".to_owned();
-        let deadline = Instant::now() + self.deadline;
         let request = MetaRequest::Audit(request);
-        match self.leader.ask(&request, deadline, Duration::ZERO, &what).await? {
+        match self.ask(&request, "the audit trail").await? {
             MetaResponse::Audit(answer) => Ok(answer),
             _ => Err(mismatch("metadata server")),
         }

@@ -35,9 +35,7 @@ impl AdminClient {
     }
 
     pub async fn change_feed(&self, change: FeedChange) -> Result<()> {
-        let what = || "a change of a feed".to_owned();
-        self.have_done(&Update::ChangeFeed(change).once(), Duration::ZERO, &what)
-            .await
+        self.have_done(Update::ChangeFeed(change), "a change of a feed").await
     }
 
     /// Adds up this directory and everything below it. What moves meanwhile may be counted twice,

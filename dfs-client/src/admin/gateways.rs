@@ -1,7 +1,5 @@
 //! Calls about S3 keys, bearer tokens, rate limits and running transactions.
 
-use std::time::Duration;
-
 use dfs_common::wire::gateway::{
     GatewayAnswer, GatewayRequest, GatewayToken, Identity, Limited, Proof, Rate, RateLimits,
 };
@@ -27,8 +25,8 @@ impl AdminClient {
             permissions,
             seconds,
         };
-        let MetaResponse::TokenRecorded(id) = self.ask_about_users(&Update::IssueGatewayToken(request).once()).await?
-        else {
+        let request = Update::IssueGatewayToken(request).once();
+        let MetaResponse::TokenRecorded(id) = self.ask(&request, "a new S3 key").await? else {
             return Err(mismatch("metadata server"));
         };
         match self.ask_key_service(&KeyRequest::S3Secret(id)).await {
@@ -57,20 +55,16 @@ impl AdminClient {
     }
 
     pub async fn s3_keys(&self) -> Result<Vec<Identity>> {
-        match self
-            .ask_about_users(&MetaRequest::Gateway(GatewayRequest::S3Keys))
-            .await?
-        {
+        let request = MetaRequest::Gateway(GatewayRequest::S3Keys);
+        match self.ask(&request, "the list of S3 keys").await? {
             MetaResponse::Gateway(GatewayAnswer::S3Keys(keys)) => Ok(keys),
             _ => Err(mismatch("metadata server")),
         }
     }
 
     pub async fn rate_limits(&self) -> Result<RateLimits> {
-        match self
-            .ask_about_users(&MetaRequest::Gateway(GatewayRequest::Limits))
-            .await?
-        {
+        let request = MetaRequest::Gateway(GatewayRequest::Limits);
+        match self.ask(&request, "the rate limits").await? {
             MetaResponse::Gateway(GatewayAnswer::Limits(limits)) => Ok(limits),
             _ => Err(mismatch("metadata server")),
         }
@@ -78,17 +72,14 @@ impl AdminClient {
 
     /// `None` removes what was set.
     pub async fn set_rate(&self, whose: Limited, rate: Option<Rate>) -> Result<()> {
-        let what = || "a change of a rate limit".to_owned();
-        self.have_done(&Update::SetRate(whose, rate).once(), Duration::ZERO, &what)
+        self.have_done(Update::SetRate(whose, rate), "a change of a rate limit")
             .await
     }
 
     /// Those that have locks, or have run for a moment.
     pub async fn transactions(&self) -> Result<Vec<TransactionStatus>> {
-        match self
-            .ask_about_users(&MetaRequest::Transaction(TransactionRequest::List))
-            .await?
-        {
+        let request = MetaRequest::Transaction(TransactionRequest::List);
+        match self.ask(&request, "the list of transactions").await? {
             MetaResponse::Transaction(TransactionAnswer::List(all)) => Ok(all),
             _ => Err(mismatch("metadata server")),
         }

@@ -8,7 +8,7 @@ use dfs_common::wire::keys::{KeyRequest, KeyResponse, KeyServerStatus, KeyUpdate
 use dfs_common::wire::members::{Invitation, LoginChange, Provider, ProviderOptions};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, Notices, Update};
 use dfs_common::wire::namespace::{Attributes, FileAttributes};
-use dfs_common::{ErrorCode, KekVersion, MetaId, MetaPlace, NodeName, PrincipalName, Result, Role, UserId, VolumeId};
+use dfs_common::{KekVersion, MetaId, MetaPlace, NodeName, PrincipalName, Result, Role, UserId, VolumeId};
 use dfs_crypto::{BlockCipher, Keyring, MasterKey};
 use dfs_net::GroupLeader;
 use tokio::task::JoinSet;
@@ -27,11 +27,7 @@ const CHANGE_DEADLINE: Duration = Duration::from_secs(15);
 #[error("this cluster has no key service; add one: dfs keys setup --help")]
 struct NoKeyService;
 
-impl dfs_common::Reason for NoKeyService {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::NotSupported
-    }
-}
+dfs_common::error_code!(NoKeyService => NotSupported);
 
 impl AdminClient {
     /// What opens the files of this cluster: `ring`, and the key service if there is one.
@@ -191,8 +187,8 @@ impl AdminClient {
     /// Like [`Self::move_meta`], for a key server.
     pub async fn move_key_server(&self, server: MetaId, place: MetaPlace) -> Result<()> {
         let server = NodeName::new(Role::Keys, server.0);
-        let what = || format!("moving {server}");
-        self.have_done(&Update::MoveServer { server, place }.once(), self.deadline, &what)
+        let what = format!("moving {server}");
+        self.have_done_within(Update::MoveServer { server, place }, self.deadline, &what)
             .await
     }
 

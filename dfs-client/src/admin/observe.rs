@@ -48,10 +48,8 @@ impl AdminClient {
                 _ => Err(ErrorCode::Unauthorized.into()),
             },
             Role::Storage => {
-                let (node, request) = (
-                    (StorageId(name.number as u32), address),
-                    StorageRequest::Observe(question),
-                );
+                let node = (StorageId(name.number as u32), address);
+                let request = StorageRequest::Observe(question);
                 match self
                     .network
                     .storage(node, Lane::Control, &request, &[], DEADLINE)

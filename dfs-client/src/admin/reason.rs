@@ -1,6 +1,6 @@
 //! Why a call of an admin tool fails.
 
-use dfs_common::{ChainId, ChainTableId, ErrorCode, InodeId, StorageId};
+use dfs_common::{ChainId, ChainTableId, InodeId, StorageId};
 use tokio::task::JoinError;
 
 #[derive(Debug, thiserror::Error)]
@@ -21,14 +21,10 @@ pub(super) enum Reason {
     TaskDied(JoinError),
 }
 
-impl dfs_common::Reason for Reason {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::NoRouting => ErrorCode::TooFewReplicas,
-            Self::NoNode(_) | Self::NoChain(_) | Self::NoChainTable(_) => ErrorCode::NotFound,
-            Self::NotRegular(_) => ErrorCode::InvalidArgument,
-            Self::Mismatch(_) => ErrorCode::BadMessage,
-            Self::TaskDied(_) => ErrorCode::Internal,
-        }
-    }
-}
+dfs_common::error_code!(Reason {
+    NoRouting => TooFewReplicas,
+    NoNode | NoChain | NoChainTable => NotFound,
+    NotRegular => InvalidArgument,
+    Mismatch => BadMessage,
+    TaskDied => Internal,
+});

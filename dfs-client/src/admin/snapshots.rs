@@ -79,8 +79,7 @@ impl AdminClient {
     }
 
     pub async fn change_snapshots(&self, change: SnapshotChange) -> Result<()> {
-        let what = || "a change of snapshots".to_owned();
-        self.have_done(&Update::ChangeSnapshots(change).once(), Duration::ZERO, &what)
+        self.have_done(Update::ChangeSnapshots(change), "a change of snapshots")
             .await
     }
 

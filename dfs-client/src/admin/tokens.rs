@@ -1,7 +1,5 @@
 //! Calls about tokens.
 
-use std::time::Duration;
-
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update};
 use dfs_common::{Result, TokenId, TokenInfo, TokenRequest};
 
@@ -15,7 +13,7 @@ impl AdminClient {
     }
 
     pub(super) async fn issue(&self, update: Update) -> Result<String> {
-        match self.ask_about_users(&update.once()).await? {
+        match self.ask(&update.once(), "a new token").await? {
             MetaResponse::TokenIssued(token) => Ok(token),
             MetaResponse::TokenRecorded(id) => {
                 let signed = self.sign_token(id).await;
@@ -31,13 +29,12 @@ impl AdminClient {
 
     /// When this returns, the mounts that used the token have lost their access.
     pub async fn revoke_token(&self, id: TokenId) -> Result<()> {
-        let what = || format!("the revocation of token {id}");
-        self.have_done(&Update::RevokeToken(id).once(), Duration::ZERO, &what)
-            .await
+        let what = format!("the revocation of token {id}");
+        self.have_done(Update::RevokeToken(id), &what).await
     }
 
     pub async fn tokens(&self) -> Result<Vec<TokenInfo>> {
-        match self.ask_about_users(&MetaRequest::Tokens).await? {
+        match self.ask(&MetaRequest::Tokens, "the list of tokens").await? {
             MetaResponse::Tokens(tokens) => Ok(tokens),
             _ => Err(mismatch("metadata server")),
         }
@@ -45,7 +42,7 @@ impl AdminClient {
 
     /// The public keys that verify tokens, as a JSON Web Key Set.
     pub async fn token_keys(&self) -> Result<String> {
-        match self.ask_about_users(&MetaRequest::TokenKeys).await? {
+        match self.ask(&MetaRequest::TokenKeys, "the keys that verify tokens").await? {
             MetaResponse::TokenKeys(keys) => Ok(keys),
             _ => Err(mismatch("metadata server")),
         }

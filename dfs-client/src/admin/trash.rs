@@ -21,7 +21,7 @@ const SESSION_USE: Duration = Duration::from_secs(10);
 const ROOT: Caller = Caller { uid: 0, gid: 0 };
 
 /// An entry of the trash, with the directory and the name that it is to get.
-type Thing = (TrashId, InodeId, ValidName);
+type Restoration = (TrashId, InodeId, ValidName);
 
 impl AdminClient {
     /// Everything in the trash, in the order in which it is removed for good. After
@@ -60,7 +60,7 @@ impl AdminClient {
     /// Restores each entry of the trash under this name in this directory. Returns the attributes
     /// of each, or why it could not be restored. Directories come back empty, as new inodes, and
     /// stay in the trash. `keys` wraps the key of a file again if its volume is gone.
-    pub async fn restore(&self, things: &[Thing], keys: &Keys) -> Result<Vec<Result<Attributes>>> {
+    pub async fn restore(&self, things: &[Restoration], keys: &Keys) -> Result<Vec<Result<Attributes>>> {
         let mut all = Vec::with_capacity(things.len());
         // Each part has a session of its own, because a session expires after a while.
         for things in things.chunks(PAGE as usize) {
@@ -88,7 +88,7 @@ impl AdminClient {
     async fn restore_one(
         &self,
         (session, sequence): (SessionId, &mut SequenceNumber),
-        thing: &Thing,
+        thing: &Restoration,
         key: Option<(VolumeId, WrappedKey)>,
     ) -> Result<Result<Attributes>> {
         *sequence = sequence.next();
@@ -113,7 +113,12 @@ impl AdminClient {
     }
 
     /// Wraps the key of a file in the trash for the volume into which it is restored.
-    async fn rewrap(&self, session: SessionId, keys: &Keys, (id, parent, _): &Thing) -> Result<(VolumeId, WrappedKey)> {
+    async fn rewrap(
+        &self,
+        session: SessionId,
+        keys: &Keys,
+        (id, parent, _): &Restoration,
+    ) -> Result<(VolumeId, WrappedKey)> {
         let reads = [id.inode, *parent]
             .map(|inode| NamespaceRead::GetAttributes { inode })
             .to_vec();
@@ -136,19 +141,9 @@ impl AdminClient {
     /// Removes these entries for good.
     pub async fn empty_trash(&self, entries: &[TrashId]) -> Result<()> {
         for entries in entries.chunks(PAGE as usize) {
-            let request = Update::EmptyTrash(entries.to_vec()).once();
-            match self.ask(&request, "emptying the trash").await? {
-                MetaResponse::Administered => {}
-                _ => return Err(mismatch("metadata server")),
-            }
+            self.have_done(Update::EmptyTrash(entries.to_vec()), "emptying the trash")
+                .await?;
         }
         Ok(())
-    }
-
-    pub(super) async fn ask(&self, request: &MetaRequest, what: &str) -> Result<MetaResponse> {
-        let deadline = Instant::now() + self.deadline;
-        self.leader
-            .ask(request, deadline, Duration::ZERO, &|| what.to_owned())
-            .await
     }
 }

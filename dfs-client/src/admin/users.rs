@@ -1,19 +1,16 @@
 //! Calls about the users of the cluster.
 
-use std::time::Duration;
-
 use dfs_common::wire::members::Revoked;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update};
 use dfs_common::wire::namespace::{AccessAnswer, NamespaceAnswer, NamespaceRead};
 use dfs_common::{NodeName, PrincipalChange, PrincipalName, Principals, Result, UserId};
-use tokio::time::Instant;
 
 use super::{AdminClient, mismatch};
 
 impl AdminClient {
     /// All principals, roles and groups.
     pub async fn principals(&self) -> Result<Principals> {
-        match self.ask_about_users(&MetaRequest::Principals).await? {
+        match self.ask(&MetaRequest::Principals, "the users of the cluster").await? {
             MetaResponse::Principals(principals) => Ok(principals),
             _ => Err(mismatch("metadata server")),
         }
@@ -22,7 +19,8 @@ impl AdminClient {
     /// Returns the number of a principal that it has added. One that it has disabled or removed has
     /// lost all access when this returns.
     pub async fn change_principals(&self, change: PrincipalChange) -> Result<Option<UserId>> {
-        match self.ask_about_users(&Update::ChangePrincipals(change).once()).await? {
+        let request = Update::ChangePrincipals(change).once();
+        match self.ask(&request, "the users of the cluster").await? {
             MetaResponse::UserAdded(id) => Ok(Some(id)),
             MetaResponse::Administered => Ok(None),
             _ => Err(mismatch("metadata server")),
@@ -32,13 +30,12 @@ impl AdminClient {
     /// Revokes all certificates of this name. Their mounts have lost their access when this
     /// returns.
     pub async fn revoke(&self, name: NodeName) -> Result<()> {
-        let what = || format!("the revocation of {name}");
-        self.have_done(&Update::Revoke(name).once(), Duration::ZERO, &what)
-            .await
+        let what = format!("the revocation of {name}");
+        self.have_done(Update::Revoke(name), &what).await
     }
 
     pub async fn revoked(&self) -> Result<Revoked> {
-        match self.ask_about_users(&MetaRequest::Revoked).await? {
+        match self.ask(&MetaRequest::Revoked, "the list of revocations").await? {
             MetaResponse::Revoked(revoked) => Ok(revoked),
             _ => Err(mismatch("metadata server")),
         }
@@ -54,11 +51,5 @@ impl AdminClient {
             NamespaceAnswer::Access(answer) => Ok(answer),
             _ => Err(mismatch("metadata server")),
         }
-    }
-
-    pub(super) async fn ask_about_users(&self, request: &MetaRequest) -> Result<MetaResponse> {
-        let what = || "the users of the cluster".to_owned();
-        let deadline = Instant::now() + self.deadline;
-        self.leader.ask(request, deadline, Duration::ZERO, &what).await
     }
 }

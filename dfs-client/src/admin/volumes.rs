@@ -1,16 +1,32 @@
 //! Calls about volumes.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update};
+use dfs_common::wire::removal::{Removal, RemovalAction};
 use dfs_common::{Account, InodeId, Quota, Result, VolumeChange, VolumeId, VolumeInfo};
 
 use super::{AdminClient, mismatch};
 
 impl AdminClient {
+    /// Has the cluster remove a directory with everything below it, or stop that. It needs a
+    /// finalized upgrade, and the credentials of a host or an administrator.
+    pub async fn change_removal(&self, root: InodeId, action: RemovalAction) -> Result<()> {
+        self.ask(&Update::Removal(root, action).once(), "the removal of a tree")
+            .await
+            .map(drop)
+    }
+
+    /// Those that run, and the last ones that have ended.
+    pub async fn removals(&self) -> Result<Vec<Removal>> {
+        match self.ask(&MetaRequest::Removals, "the list of removals").await? {
+            MetaResponse::Removals(all) => Ok(all),
+            _ => Err(mismatch("metadata server")),
+        }
+    }
+
     pub async fn volumes(&self) -> Result<Vec<VolumeInfo>> {
-        match self.ask_about_users(&MetaRequest::Volumes).await? {
+        match self.ask(&MetaRequest::Volumes, "the list of volumes").await? {
             MetaResponse::Volumes(volumes) => Ok(volumes),
             _ => Err(mismatch("metadata server")),
         }
@@ -21,7 +37,8 @@ impl AdminClient {
         let mut all = BTreeMap::new();
         loop {
             let after = all.keys().next_back().copied();
-            let MetaResponse::Quotas(page) = self.ask_about_users(&MetaRequest::Quotas { volume, after }).await? else {
+            let request = MetaRequest::Quotas { volume, after };
+            let MetaResponse::Quotas(page) = self.ask(&request, "the quotas of a volume").await? else {
                 return Err(mismatch("metadata server"));
             };
             if page.last().map(|(account, _)| *account) <= after {
@@ -32,8 +49,8 @@ impl AdminClient {
     }
 
     pub async fn set_volume(&self, directory: InodeId, change: VolumeChange) -> Result<()> {
-        let what = || format!("a change of the volume at inode {directory}");
-        let request = Update::SetVolume { directory, change }.once();
-        self.have_done(&request, Duration::ZERO, &what).await
+        let update = Update::SetVolume { directory, change };
+        let what = format!("a change of the volume at inode {directory}");
+        self.have_done(update, &what).await
     }
 }

@@ -22,9 +22,9 @@ impl Default for Changes {
 }
 
 /// A change that ends when this is dropped.
-pub(super) struct Changing<'a>(&'a Counter);
+pub(super) struct ChangeGuard<'a>(&'a Counter);
 
-impl Drop for Changing<'_> {
+impl Drop for ChangeGuard<'_> {
     fn drop(&mut self) {
         self.0.ended.fetch_add(1, Ordering::SeqCst);
     }
@@ -35,10 +35,10 @@ impl Changes {
         &self.0[data.spread() as usize % COUNTERS]
     }
 
-    pub(super) fn begin(&self, data: DataId) -> Changing<'_> {
+    pub(super) fn begin(&self, data: DataId) -> ChangeGuard<'_> {
         let counter = self.of(data);
         counter.begun.fetch_add(1, Ordering::SeqCst);
-        Changing(counter)
+        ChangeGuard(counter)
     }
 
     /// `None`: one is in progress.

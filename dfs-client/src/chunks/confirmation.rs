@@ -11,12 +11,12 @@ use dfs_common::wire::Lane;
 use dfs_common::wire::byzantine::Outvoted;
 use dfs_common::wire::read_digest::digest_of_blocks;
 use dfs_common::wire::storage::StorageRequest;
-use dfs_common::{ChainId, ChainInfo, ChunkId, ErrorCode, Level, Result, RetryClass, StorageId};
+use dfs_common::{ChainId, ChainInfo, ChunkId, Level, Result, RetryClass, StorageId};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::members::{Ask, Target, members, prefer_near};
-use super::{Chunks, Distrust, Found, ReadRequest};
+use super::{Chunks, Distrust, MemberBlocks, ReadRequest};
 
 /// For one member, before the others decide without it.
 const ATTEMPT: Duration = Duration::from_secs(1);
@@ -29,17 +29,13 @@ const STEADY_ROUNDS: u32 = 5;
 
 #[derive(Debug, thiserror::Error)]
 #[error("no two members of its chain agree about chunk {0}")]
-struct Disputed(ChunkId);
+struct Dispute(ChunkId);
 
-impl dfs_common::Reason for Disputed {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::Corrupt
-    }
-}
+dfs_common::error_code!(Dispute => Corrupt);
 
 type Digest = [u8; 32];
 
-fn digest(found: &Found) -> Digest {
+fn digest(found: &MemberBlocks) -> Digest {
     digest_of_blocks(&found.runs, &found.payload)
 }
 
@@ -55,21 +51,15 @@ impl Chunks {
         node: StorageId,
         read: ReadRequest,
         deadline: Instant,
-    ) -> Result<Found> {
+    ) -> Result<MemberBlocks> {
         let level = if is_complete(chain, node, read.level) {
             Level::Quorum
         } else {
             Level::One
         };
         let deadline = deadline.min(Instant::now() + ATTEMPT);
-        self.read_once(
-            Target::Member(node),
-            level,
-            ReadRequest { level, ..read },
-            &[],
-            deadline,
-        )
-        .await
+        let read = ReadRequest { level, ..read };
+        self.read_once(Target::Member(node), level, read, &[], deadline).await
     }
 
     pub(super) async fn read_confirmed(
@@ -78,7 +68,7 @@ impl Chunks {
         (target, level, read): (Target, Level, ReadRequest),
         avoid: &[StorageId],
         deadline: Instant,
-    ) -> Result<Found> {
+    ) -> Result<MemberBlocks> {
         let mut avoid = avoid.to_vec();
         avoid.extend(
             distrust
@@ -109,18 +99,11 @@ impl Chunks {
             .min_by_key(|node| avoid.contains(node));
         let confirmation = async {
             let (chain, node) = chain.zip(second)?;
-            let found = self
-                .read_member(
-                    chain,
-                    node,
-                    ReadRequest {
-                        only_digest: true,
-                        ..read
-                    },
-                    deadline,
-                )
-                .await
-                .ok()?;
+            let for_digest = ReadRequest {
+                only_digest: true,
+                ..read
+            };
+            let found = self.read_member(chain, node, for_digest, deadline).await.ok()?;
             // A member that lags could confirm what a liar has kept from before.
             (read.level == Level::One || is_complete(chain, node, read.level) || !avoid.is_empty()).then_some(found)
         };
@@ -141,9 +124,9 @@ impl Chunks {
         &self,
         distrust: &Mutex<Distrust>,
         read: ReadRequest,
-        first: Found,
+        first: MemberBlocks,
         deadline: Instant,
-    ) -> Result<Found> {
+    ) -> Result<MemberBlocks> {
         let (mut before, mut steady): (Vec<(StorageId, Digest)>, u32) = (Vec::new(), 0);
         while Instant::now() < deadline && steady < STEADY_ROUNDS {
             let table = self.routing.current();
@@ -176,7 +159,7 @@ impl Chunks {
             let versions = || agreeing.iter().map(|(_, found)| found.version);
             let (version, newest) = (versions().min(), versions().max());
             match (agreeing.pop().zip(version), odd.into_iter().next()) {
-                (Some(((_, found), version)), None) => return Ok(Found { version, ..found }),
+                (Some(((_, found), version)), None) => return Ok(MemberBlocks { version, ..found }),
                 (Some(((_, found), version)), Some((_, odd))) => {
                     // The tail has only what the second member has sent it. So those two may agree
                     // because the second one keeps a write from the tail and from this reader.
@@ -188,17 +171,11 @@ impl Chunks {
                     };
                     let is_steady = steady > 0 && !is_ahead;
                     if is_steady && !only_lags {
-                        self.outvote(
-                            distrust,
-                            read.chain,
-                            Outvoted {
-                                node: odd.node,
-                                chunk: read.chunk,
-                            },
-                        );
+                        let (node, chunk) = (odd.node, read.chunk);
+                        self.outvote(distrust, read.chain, Outvoted { node, chunk });
                     }
                     if is_steady || only_lags {
-                        return Ok(Found { version, ..found });
+                        return Ok(MemberBlocks { version, ..found });
                     }
                 }
                 (None, Some((_, only))) if before.len() == 1 && steady > 0 => return Ok(only),
@@ -206,19 +183,17 @@ impl Chunks {
             }
             tokio::time::sleep(PAUSE).await;
         }
-        Err(Disputed(read.chunk).into())
+        Err(Dispute(read.chunk).into())
     }
 
     /// Names the node to the group, and asks it to compare its copy with the others.
     fn outvote(&self, distrust: &Mutex<Distrust>, chain: ChainId, what: Outvoted) {
         if let Some(address) = self.routing.current().address(what.node) {
-            let (network, request) = (
-                self.network.clone(),
-                StorageRequest::Recheck {
-                    chain,
-                    chunk: what.chunk,
-                },
-            );
+            let network = self.network.clone();
+            let request = StorageRequest::Recheck {
+                chain,
+                chunk: what.chunk,
+            };
             dfs_tasks::spawn(async move {
                 network
                     .storage((what.node, address), Lane::Control, &request, &[], 5 * ATTEMPT)

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::members::{Ask, Member, Target, members, prefer_near};
 use super::reason::Reason;
-use super::{Answered, Chunks};
+use super::{Chunks, MemberAnswer};
 use crate::routing::epoch_changed;
 
 /// How long one replica may take to answer. It may have to wait for a pending write or a slow disk.
@@ -45,7 +45,7 @@ impl Chunks {
         ask: &'a Ask<'a>,
         build: &'a (dyn Fn(Epoch) -> StorageRequest + Sync),
         payload: &'a [Bytes],
-    ) -> BoxFuture<'a, Result<Answered>> {
+    ) -> BoxFuture<'a, Result<MemberAnswer>> {
         Box::pin(async move {
             let started = Instant::now();
             let mut updates = self.routing.subscribe();
@@ -77,7 +77,7 @@ impl Chunks {
                         };
                         match answer {
                             Ok((node, response, payload)) => {
-                                return Ok(Answered {
+                                return Ok(MemberAnswer {
                                     node,
                                     epoch,
                                     response,

@@ -9,7 +9,7 @@ use dfs_common::wire::warrant::{Deed, Warrant};
 use dfs_common::{Epoch, ErrorCode, Result};
 
 use super::members::Ask;
-use super::{Answered, Chunks};
+use super::{Chunks, MemberAnswer};
 
 impl Chunks {
     /// Sends a change, with a warrant if this client signs. It also begins to sign when a node
@@ -20,7 +20,7 @@ impl Chunks {
         deed: &(dyn Fn() -> Result<Deed> + Sync),
         build: &(dyn Fn(Epoch, Option<Arc<Warrant>>) -> StorageRequest + Sync),
         payload: &[Bytes],
-    ) -> Result<Answered> {
+    ) -> Result<MemberAnswer> {
         let mut signs = self.signs.load(Ordering::Relaxed);
         loop {
             let warrant = match self.signer.as_ref().filter(|_| signs) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use dfs_common::wire::keys::KeyClaim;
 use dfs_common::wire::lease::LEASE_MS;
-use dfs_common::{ErrorCode, FileHandleId, Reason, Result};
+use dfs_common::{FileHandleId, Result};
 use dfs_file::kernel_pages::Ticket;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -25,11 +25,7 @@ enum NotReady {
     Locking,
 }
 
-impl Reason for NotReady {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::Busy
-    }
-}
+dfs_common::error_code!(NotReady => Busy);
 
 /// While this exists, the kernel gets no answers that it may keep. It has dropped the mapped pages
 /// that are older than the ticket.

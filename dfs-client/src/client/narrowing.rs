@@ -9,7 +9,7 @@ use dfs_net::BoxFuture;
 use tokio::time::Instant;
 
 use super::{Client, detached};
-use crate::data::waiting::timeout;
+use crate::data::waiting::exclude_writes;
 use crate::meta::Buffers;
 use crate::mount::state::FileState;
 
@@ -19,7 +19,7 @@ const OWNER_SEARCHES: u32 = 0o100;
 const OWNER_ENTRY_AT: usize = 6;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Narrowed {
+enum NarrowedScope {
     Nothing,
     File(InodeId),
     /// The mount does not know what lies below a directory.
@@ -35,23 +35,23 @@ impl Client {
         deadline: Instant,
     ) -> Result<NamespaceChange> {
         match self.narrowed_by(&op).await? {
-            Narrowed::Nothing => self.mount().session.change(caller, op, deadline).await,
+            NarrowedScope::Nothing => self.mount().session.change(caller, op, deadline).await,
             narrowed => self.narrow(narrowed, caller, op).await,
         }
     }
 
     /// Only its owner can change a mode or a POSIX list, and keeps access to a file's data.
-    async fn narrowed_by(&self, op: &NamespaceOp) -> Result<Narrowed> {
+    async fn narrowed_by(&self, op: &NamespaceOp) -> Result<NarrowedScope> {
         let mount = self.mount();
         let (inode, if_file) = match *op {
-            _ if !mount.session.is_of_user() => return Ok(Narrowed::Nothing),
-            NamespaceOp::Link { inode, .. } if mount.session.has_token() => return Ok(Narrowed::File(inode)),
+            _ if !mount.session.is_of_user() => return Ok(NarrowedScope::Nothing),
+            NamespaceOp::Link { inode, .. } if mount.session.has_token() => return Ok(NarrowedScope::File(inode)),
             _ if op.removes_names() && mount.session.has_token() => return Ok(Box::pin(self.unlinked_by(op)).await),
-            NamespaceOp::SetAccess { inode, .. } => (inode, Narrowed::File(inode)),
+            NamespaceOp::SetAccess { inode, .. } => (inode, NarrowedScope::File(inode)),
             NamespaceOp::SetAttributes { inode, ref set, .. }
                 if set.mode.is_some_and(|it| it & OWNER_SEARCHES == 0) =>
             {
-                (inode, Narrowed::Nothing)
+                (inode, NarrowedScope::Nothing)
             }
             NamespaceOp::SetXattr {
                 inode,
@@ -59,39 +59,41 @@ impl Client {
                 ref value,
                 ..
             } if name == b"system.posix_acl_access" && value.get(OWNER_ENTRY_AT).is_some_and(|it| it & 1 == 0) => {
-                (inode, Narrowed::Nothing)
+                (inode, NarrowedScope::Nothing)
             }
-            _ => return Ok(Narrowed::Nothing),
+            _ => return Ok(NarrowedScope::Nothing),
         };
         let is_file = mount.open_file(inode).is_some()
             || mount.fetch_attributes(inode, mount.deadline()).await?.kind != FileKind::Directory;
-        Ok(if is_file { if_file } else { Narrowed::Anything })
+        Ok(if is_file { if_file } else { NarrowedScope::Anything })
     }
 
     /// An open file that loses a name and keeps others, which may lie outside a token's directory.
-    async fn unlinked_by(&self, op: &NamespaceOp) -> Narrowed {
+    async fn unlinked_by(&self, op: &NamespaceOp) -> NarrowedScope {
         let is_linked = |file: &Arc<FileState>| file.inner.lock().attributes().nlink > 1;
         let has_linked = self.mount().files.lock().open.values().any(is_linked);
         match op.names().last().filter(|_| has_linked) {
-            Some((parent, name)) => self.child(parent, name).await.map_or(Narrowed::Nothing, Narrowed::File),
-            None => Narrowed::Nothing,
+            Some((parent, name)) => self
+                .child(parent, name)
+                .await
+                .map_or(NarrowedScope::Nothing, NarrowedScope::File),
+            None => NarrowedScope::Nothing,
         }
     }
 
     fn narrow(
         &self,
-        narrowed: Narrowed,
+        narrowed: NarrowedScope,
         caller: Caller,
         op: NamespaceOp,
     ) -> BoxFuture<'static, Result<NamespaceChange>> {
         let mount = Arc::clone(self.mount());
         Box::pin(detached(async move {
-            if let Narrowed::File(inode) = narrowed {
+            if let NarrowedScope::File(inode) = narrowed {
                 let Some(file) = mount.open_file(inode) else {
                     return mount.session.change(caller, op, mount.deadline()).await;
                 };
-                let late = || format!("change of inode {inode}: earlier writes to it have not finished");
-                let _alone = timeout(mount.deadline(), file.gate.write(), late).await?;
+                let _alone = exclude_writes(&file, "change of", mount.deadline()).await?;
                 mount.end_write_right(&file).await;
                 return mount.session.change(caller, op, mount.deadline()).await;
             }

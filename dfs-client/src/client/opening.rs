@@ -23,28 +23,28 @@ const COMMIT_PATIENCE: Duration = Duration::from_secs(3);
 
 /// Whether a create has made its file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Made {
+enum CreateOutcome {
     New,
     /// The name existed already.
     Before,
 }
 
 /// An open in progress. Dropping it unregisters the inode, unless the open ended with a handle.
-pub(super) struct Opening {
+pub(super) struct OpenGuard {
     mount: Arc<Mount>,
     inode: InodeId,
     pub(super) file: Option<Arc<FileState>>,
     armed: bool,
 }
 
-impl Opening {
+impl OpenGuard {
     /// A handle has the file open from now on.
     pub(super) fn keep(mut self) {
         self.armed = false;
     }
 }
 
-impl Drop for Opening {
+impl Drop for OpenGuard {
     fn drop(&mut self) {
         if !self.armed {
             return;
@@ -140,7 +140,11 @@ impl Client {
             return Err(mismatch());
         };
         mount.session.hold_new(attributes.inode);
-        let made = if created { Made::New } else { Made::Before };
+        let made = if created {
+            CreateOutcome::New
+        } else {
+            CreateOutcome::Before
+        };
         self.open_created(attributes, made).await
     }
 
@@ -164,22 +168,22 @@ impl Client {
                 .session
                 .create_unnamed(Route::Any, caller, op, mount.deadline())
                 .await?;
-            client.open_created(attributes, Made::New).await
+            client.open_created(attributes, CreateOutcome::New).await
         })
         .await
     }
 
     /// Adds a handle for an inode that is already registered as open.
-    async fn open_created(&self, attributes: Attributes, made: Made) -> Result<(Attributes, FileHandleId)> {
+    async fn open_created(&self, attributes: Attributes, made: CreateOutcome) -> Result<(Attributes, FileHandleId)> {
         let mount = self.mount();
-        let opening = Opening {
+        let opening = OpenGuard {
             mount: Arc::clone(mount),
             inode: attributes.inode,
             file: None,
             armed: true,
         };
         let (file, _) = mount.attach(&attributes, mount.deadline()).await?;
-        if made == Made::New {
+        if made == CreateOutcome::New {
             file.inner.lock().note_created();
         } else {
             commit_length(mount, &file, mount.deadline()).await;
@@ -216,10 +220,10 @@ pub(super) fn start_opening(
     mount: &Arc<Mount>,
     (inode, mode): (InodeId, OpenMode),
     deadline: Instant,
-) -> BoxFuture<'_, Result<(Opening, Attributes, bool)>> {
+) -> BoxFuture<'_, Result<(OpenGuard, Attributes, bool)>> {
     Box::pin(async move {
         mount.session.hold(inode)?;
-        let mut opening = Opening {
+        let mut opening = OpenGuard {
             mount: Arc::clone(mount),
             inode,
             file: None,

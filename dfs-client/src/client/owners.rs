@@ -8,7 +8,7 @@ use dfs_common::{Result, VolumeId};
 use dfs_file::pending::CommitReason;
 use tokio::time::Instant;
 
-use crate::data::waiting::timeout;
+use crate::data::waiting::exclude_writes;
 use crate::leader::mismatch;
 use crate::meta::room::with_recalled_room;
 use crate::mount::Mount;
@@ -29,8 +29,7 @@ impl Mount {
         set: (Caller, SetAttributes),
         deadline: Instant,
     ) -> Result<Attributes> {
-        let late = || format!("chown of inode {}: earlier writes to it have not finished", file.inode);
-        let _alone = timeout(deadline, file.gate.write(), late).await?;
+        let _alone = exclude_writes(file, "chown of", deadline).await?;
         self.flush(file, deadline).await?;
         let change = || self.commit(file, CommitReason::Passing, Some(set), deadline);
         with_recalled_room(change).await?.ok_or_else(mismatch)

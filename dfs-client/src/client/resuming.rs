@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use dfs_common::{ErrorCode, InodeId, Reason, Result, RetryClass};
+use dfs_common::{ErrorCode, InodeId, Result, RetryClass};
 use futures_util::StreamExt;
 
 use super::Client;
@@ -19,11 +19,7 @@ const TOGETHER: usize = 64;
 #[error("a write or a change failed before the mount's program was replaced")]
 struct FailedBefore;
 
-impl Reason for FailedBefore {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::Internal
-    }
-}
+dfs_common::error_code!(FailedBefore => Internal);
 
 impl Client {
     /// Must precede the background tasks: their first report says which files are open, and a

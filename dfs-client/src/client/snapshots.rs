@@ -51,10 +51,8 @@ impl Client {
             level: Level::Quorum,
             session: mount.session.id(),
         };
-        let (size, stored) = (
-            file.length_bytes.saturating_sub(offset).min(1 << 20),
-            StoredData::own(file.inode, data.data, data.layout),
-        );
+        let size = file.length_bytes.saturating_sub(offset).min(1 << 20);
+        let stored = StoredData::own(file.inode, data.data, data.layout);
         let (mut bytes, holes) = mount
             .read_stored(reading, stored, offset..offset + size, mount.deadline())
             .await?;

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use dfs_common::{ErrorCode, FileHandleId, InodeId, Result};
-use dfs_file::pending::Unannounced;
+use dfs_file::pending::PendingChanges;
 use parking_lot::Mutex;
 
 use super::{Client, OpenDirectory, detached};
-use crate::mount::{Handle, Mount, Reported};
+use crate::mount::{Handle, Mount, ReportedErrors};
 use crate::options::SyncScope;
 
 impl Client {
@@ -125,12 +125,12 @@ impl Client {
 /// A reader's close does not finish what another descriptor writes.
 fn has_nothing_to_flush(handle: &Handle) -> bool {
     let inner = handle.file.inner.lock();
-    let announces = handle.mode.write && inner.unannounced() == Unannounced::Writes;
+    let announces = handle.mode.write && inner.unannounced() == PendingChanges::Writes;
     inner.is_quiet() && !inner.readers().is_owing() && !announces
 }
 
 /// The errors that were not reported yet.
-fn late_error(mount: &Mount, handle: &Handle, reported: &mut Reported) -> Result<()> {
+fn late_error(mount: &Mount, handle: &Handle, reported: &mut ReportedErrors) -> Result<()> {
     let refused = mount.session.refused(handle.file.inode, &mut reported.refused);
     let late = handle.file.inner.lock().errors_mut().check(&mut reported.late);
     refused.and(late)

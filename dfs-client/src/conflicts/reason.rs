@@ -37,19 +37,15 @@ pub(super) enum Reason {
     Copy(io::Error),
 }
 
-impl dfs_common::Reason for Reason {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::NotSafeYet(_) | Self::WrittenMeanwhile { .. } | Self::Moved { .. } => ErrorCode::Busy,
-            Self::Resolved { .. } | Self::NotRegular(_) => ErrorCode::InvalidArgument,
-            Self::Gone(_) => ErrorCode::NotFound,
-            Self::OtherVersionLost(_) => ErrorCode::Corrupt,
-            Self::NoSuchBlocks(_) => ErrorCode::BadMessage,
-            Self::NameTaken => ErrorCode::Exists,
-            Self::NoRandomness(_) | Self::Copy(_) => ErrorCode::Internal,
-        }
-    }
-}
+dfs_common::error_code!(Reason {
+    NotSafeYet | WrittenMeanwhile | Moved => Busy,
+    Resolved | NotRegular => InvalidArgument,
+    Gone => NotFound,
+    OtherVersionLost => Corrupt,
+    NoSuchBlocks => BadMessage,
+    NameTaken => Exists,
+    NoRandomness | Copy => Internal,
+});
 
 /// # Errors
 /// `Busy` if the other version is not safe yet, `InvalidArgument` if the conflict is resolved

@@ -56,9 +56,8 @@ impl Mount {
         let own = uncovered(entry, newer, 0);
         let mut gone = Vec::new();
         for run in &entry.runs {
-            let chunk = ChunkId::new(file.data, run.chunk);
             let range = (run.first, run.blocks);
-            for (at, (version, bytes)) in (0..).zip(self.read_blocks(file, chain, chunk, range, deadline).await?) {
+            for (at, (version, bytes)) in (0..).zip(self.read_blocks(file, chain, run.chunk, range, deadline).await?) {
                 let block = BlockIndex(run.first.0 + at);
                 let start = file.layout.block_start(run.chunk, block);
                 if entry.written_as(run.chunk, block) == Some(version) {
@@ -202,9 +201,8 @@ impl Mount {
             return self.ends_as_written(file, chain, entry, deadline).await;
         };
         for run in plan(&file.layout, &bytes.extents) {
-            let chunk = ChunkId::new(file.data, run.chunk);
             let range = (run.first, run.blocks());
-            let found = self.read_blocks(file, chain, chunk, range, deadline).await?;
+            let found = self.read_blocks(file, chain, run.chunk, range, deadline).await?;
             // Zeros that were written are not a hole.
             let is_in = |(at, (_, base)): (u32, &(ChunkVersion, Vec<u8>))| {
                 let block = BlockIndex(run.first.0 + at);
@@ -228,14 +226,13 @@ impl Mount {
         deadline: Instant,
     ) -> Result<bool> {
         for run in &entry.runs {
-            let chunk = ChunkId::new(file.data, run.chunk);
             let range = (run.first, run.blocks);
             let block = |at: u32| BlockIndex(run.first.0 + at);
             let start = |at: u32| file.layout.block_start(run.chunk, block(at));
             if start(run.blocks) <= length {
                 continue;
             }
-            let found = self.read_blocks(file, chain, chunk, range, deadline).await?;
+            let found = self.read_blocks(file, chain, run.chunk, range, deadline).await?;
             let mut behind = (0..).zip(&found).filter(|&(at, _)| start(at) >= length);
             if behind.any(|(at, (version, _))| *version == run.version && entry.is_held_by(run, block(at))) {
                 return Ok(true);
@@ -289,8 +286,7 @@ impl Mount {
         let Some((index, block)) = entry.last_block() else {
             return Ok(true);
         };
-        let chunk = ChunkId::new(file.data, index);
-        let found = self.read_blocks(file, chain, chunk, (block, 1), deadline).await?;
+        let found = self.read_blocks(file, chain, index, (block, 1), deadline).await?;
         let version = found.first().map(|(version, _)| *version);
         Ok(version == entry.written_as(index, block))
     }

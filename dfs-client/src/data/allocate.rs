@@ -11,7 +11,7 @@ use dfs_common::{ErrorCode, Result};
 use dfs_net::BoxFuture;
 use tokio::time::Instant;
 
-use super::waiting::timeout;
+use super::waiting::exclude_writes;
 use crate::mount::Mount;
 use crate::mount::reason::Reason;
 use crate::mount::state::FileState;
@@ -42,13 +42,7 @@ impl Mount {
         deadline: Instant,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(self.between_callbacks(file, deadline, async move {
-            let _alone = timeout(deadline, file.gate.write(), || {
-                format!(
-                    "fallocate of inode {}: earlier writes to it have not finished",
-                    file.inode
-                )
-            })
-            .await?;
+            let _alone = exclude_writes(file, "fallocate of", deadline).await?;
             self.drain(file, deadline).await?;
             // A mount that opens the file meanwhile then waits for the new length.
             let _lease = self.lease(file, deadline).await?;

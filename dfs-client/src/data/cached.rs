@@ -12,10 +12,10 @@ use dfs_metrics::Count;
 use tokio::time::Instant;
 
 use super::reader::open;
-use crate::chunks::Found;
+use crate::chunks::MemberBlocks;
 use crate::disk_cache::{DiskCache, Piece};
 use crate::mount::Mount;
-use crate::mount::cached::{Cached, Calm};
+use crate::mount::cached::{Calm, ChunkCache};
 use crate::mount::state::FileState;
 
 const PIECE_BLOCKS: u32 = (MAX_IO_SIZE_BYTES / BLOCK_SIZE_BYTES) as u32;
@@ -37,11 +37,11 @@ impl Mount {
 
     async fn read_noting(
         &self,
-        (cache, file): (&Cached, &FileState),
+        (cache, file): (&ChunkCache, &FileState),
         (chain, chunk): (ChainId, ChunkId),
         blocks: (BlockIndex, u32),
         deadline: Instant,
-    ) -> Result<Found> {
+    ) -> Result<MemberBlocks> {
         let (before, how) = (self.calm(file), (file.session, file.read_level));
         let found = self
             .chunks
@@ -63,7 +63,7 @@ impl Mount {
     /// `None`: the blocks of the replica that answered cannot be decrypted.
     async fn piece(
         &self,
-        (cache, file): (&Cached, &FileState),
+        (cache, file): (&ChunkCache, &FileState),
         place: (ChainId, ChunkId),
         blocks: (BlockIndex, u32),
         deadline: Instant,
@@ -87,7 +87,7 @@ impl Mount {
             }
         }
         Count::DiskCacheMisses.add(1);
-        let Found {
+        let MemberBlocks {
             version, runs, payload, ..
         } = self.read_noting((cache, file), place, blocks, deadline).await?;
         let Ok(plain) = open(&file.cipher, chunk, blocks, &runs, &payload) else {

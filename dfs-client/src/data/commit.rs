@@ -11,7 +11,7 @@ use dfs_common::wire::namespace::{Attributes, Caller, NamespaceChange, Namespace
 use dfs_common::{ErrorCode, InodeId, Result, SessionId, VolumeId};
 use dfs_file::attempt::CommitAttempt;
 use dfs_file::dirty::FLUSH_AGE_MS;
-use dfs_file::pending::{CommitReason, Unannounced};
+use dfs_file::pending::{CommitReason, PendingChanges};
 use dfs_net::BoxFuture;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -41,7 +41,7 @@ impl Mount {
     /// The same for close(2), which also announces a finished write.
     pub(crate) async fn flush_at_close(self: &Arc<Self>, file: &Arc<FileState>, deadline: Instant) -> Result<()> {
         self.flush_for(file, CommitReason::Close, deadline).await?;
-        if file.inner.lock().unannounced() == Unannounced::Writes {
+        if file.inner.lock().unannounced() == PendingChanges::Writes {
             let (mount, file) = (Arc::clone(self), Arc::clone(file));
             let announced = dfs_tasks::spawn(async move { mount.announce(&file).await });
             if !self.session.is_leader_away() {
@@ -239,7 +239,7 @@ impl Mount {
             }
         }
         self.forget_if_idle(file);
-        if file.inner.lock().unannounced() != Unannounced::Nothing {
+        if file.inner.lock().unannounced() != PendingChanges::Nothing {
             self.announce(file).await;
         }
     }

@@ -35,9 +35,9 @@ const SMALL_BYTES: u64 = 1 << 20;
 const YIELD_EVERY: Duration = Duration::from_millis(250);
 
 /// Room for one write. It counts until this is dropped; by then the file has grown.
-pub(super) struct Drawn<'a>(Option<&'a FileState>);
+pub(super) struct QuotaReservation<'a>(Option<&'a FileState>);
 
-impl Drop for Drawn<'_> {
+impl Drop for QuotaReservation<'_> {
     fn drop(&mut self) {
         if let Some(file) = self.0 {
             file.inner.lock().draws_mut().finish();
@@ -66,7 +66,7 @@ impl Mount {
         file: &'a FileState,
         write: (Option<u64>, u64),
         deadline: Instant,
-    ) -> Result<Drawn<'a>> {
+    ) -> Result<QuotaReservation<'a>> {
         self.draw_by(file, write, deadline.min(Instant::now() + ROOM_PATIENCE), deadline)
             .await
     }
@@ -79,9 +79,9 @@ impl Mount {
         (offset, bytes): (Option<u64>, u64),
         patience: Instant,
         deadline: Instant,
-    ) -> Result<Drawn<'a>> {
+    ) -> Result<QuotaReservation<'a>> {
         if file.volume == VolumeId::DEFAULT {
-            return Ok(Drawn(None));
+            return Ok(QuotaReservation(None));
         }
         loop {
             let of = (file.volume, file.inner.lock().owner());
@@ -168,7 +168,7 @@ impl Mount {
         (allowance, owner): (&Allowance, Owner),
         file: &'a FileState,
         (offset, bytes): (Option<u64>, u64),
-    ) -> Result<Option<Drawn<'a>>> {
+    ) -> Result<Option<QuotaReservation<'a>>> {
         let mut inner = file.inner.lock();
         let end = inner.end_of(offset, bytes);
         if end > file.layout.max_length_bytes() {
@@ -188,7 +188,7 @@ impl Mount {
         }
         inner.draws_mut().begin(owner, end);
         drop(inner);
-        Ok(Some(Drawn(Some(file))))
+        Ok(Some(QuotaReservation(Some(file))))
     }
 
     /// `needed` and `wanted` come on top of what files have drawn. Without a file, this only
@@ -268,13 +268,7 @@ impl Mount {
         Box::pin(async move {
             let is_in_use = |it: &Arc<Allowance>| Arc::strong_count(it) > 1 || it.state.lock().granted > 0;
             self.allowances.0.lock().retain(|_, it| is_in_use(it));
-            let known: Vec<_> = self
-                .allowances
-                .0
-                .lock()
-                .iter()
-                .map(|(id, it)| (*id, Arc::clone(it)))
-                .collect();
+            let known = self.allowances.0.lock().clone();
             for (of, allowance) in known {
                 let drawn = std::mem::take(&mut allowance.state.lock().drawn);
                 let State { granted, left, .. } = *allowance.state.lock();

@@ -39,13 +39,11 @@ impl Mount {
         deadline: Instant,
     ) -> BoxFuture<'a, Result<(Vec<u8>, ByteRanges)>> {
         Box::pin(async move {
-            let (layout, reading) = (
-                stored.layout,
-                Reading {
-                    snapshot: stored.snapshot,
-                    ..reading
-                },
-            );
+            let layout = stored.layout;
+            let reading = Reading {
+                snapshot: stored.snapshot,
+                ..reading
+            };
             layout.check()?;
             let routing = self.chunks.routing().with_table(layout.table, deadline).await?;
             let (mut all, mut holes) = (Vec::new(), ByteRanges::default());

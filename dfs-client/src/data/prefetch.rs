@@ -61,11 +61,9 @@ impl Mount {
         let range = (offset - start) as usize..(offset - start + size) as usize;
         let Some(segment) = self.prefetched.get(id, calm) else {
             if size <= SMALL_READ_BYTES && self.prefetched.is_dense_after_read(id, calm) {
-                let (mount, file, size) = (
-                    Arc::clone(self),
-                    Arc::clone(file),
-                    SEGMENT_SIZE_BYTES.min(length - start),
-                );
+                let mount = Arc::clone(self);
+                let file = Arc::clone(file);
+                let size = SEGMENT_SIZE_BYTES.min(length - start);
                 let fetch = async move { mount.fetch(&file, start, size, mount.deadline()).await.map(Bytes::from) };
                 self.prefetched.add((id, calm), size, fetch);
             }
@@ -93,10 +91,8 @@ impl Mount {
         if files.is_empty() {
             return;
         }
-        let (mount, places) = (
-            Arc::clone(self),
-            files.iter().map(|file| (file.inode, file.chain)).collect(),
-        );
+        let mount = Arc::clone(self);
+        let places = files.iter().map(|file| (file.inode, file.chain)).collect();
         let presented = async move { mount.chunks.present_together(places, mount.deadline()).await };
         let presented = presented.boxed().shared();
         for file in files {
@@ -148,10 +144,8 @@ impl Mount {
             session: self.session.id(),
         };
         let length = file.length_bytes as usize;
-        let (chunk, blocks) = (
-            ChunkId::new(file.data, ChunkIndex(0)),
-            length.div_ceil(BLOCK_SIZE_BYTES) as u32,
-        );
+        let chunk = ChunkId::new(file.data, ChunkIndex(0));
+        let blocks = length.div_ceil(BLOCK_SIZE_BYTES) as u32;
         let (runs, mut plain) = self
             .open_blocks(reading, file.chain, chunk, (BlockIndex(0), blocks), self.deadline())
             .await?;

@@ -20,7 +20,7 @@ use dfs_tasks::trace;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::waiting::{join_all, timeout};
+use super::waiting::{exclude_writes, join_all};
 use super::writer::{Origin, unexpected_change};
 use crate::mount::reason::Reason;
 use crate::mount::state::FileState;
@@ -62,10 +62,8 @@ impl Mount {
 
     /// Has the effect of a hole, but takes room.
     pub(crate) async fn write_zeros(self: &Arc<Self>, handle: &Handle, range: ByteRange) -> Result<()> {
-        let (zeros, end) = (
-            Bytes::from(vec![0; MAX_IO_SIZE_BYTES]),
-            range.end.min(handle.file.inner.lock().length()),
-        );
+        let zeros = Bytes::from(vec![0; MAX_IO_SIZE_BYTES]);
+        let end = range.end.min(handle.file.inner.lock().length());
         for at in (range.start..end).step_by(zeros.len()) {
             // Somebody may have truncated the file, which must not grow again.
             self.refresh(&handle.file, self.deadline()).await?;
@@ -95,13 +93,7 @@ impl Mount {
         range: ByteRange,
         deadline: Instant,
     ) -> Result<u64> {
-        let _alone = timeout(deadline, file.gate.write(), || {
-            format!(
-                "fallocate of inode {}: earlier writes to it have not finished",
-                file.inode
-            )
-        })
-        .await?;
+        let _alone = exclude_writes(file, "fallocate of", deadline).await?;
         loop {
             if planted::is(Bug::HoleRefilled) {
                 self.drain(file, deadline).await?;

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use dfs_common::units::{BLOCK_SIZE_BYTES, MAX_IO_SIZE_BYTES};
 use dfs_common::wire::storage::BlockRun;
-use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, Error, ErrorCode, Result, StorageId};
+use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, Error, ErrorCode, Result, StorageId};
 use dfs_crypto::block::BlockCipher;
 use dfs_file::dirty::covers;
 use dfs_file::window::SEGMENT_SIZE_BYTES;
@@ -26,7 +26,7 @@ use tokio::time::Instant;
 
 use super::layers::holes_between;
 use super::truncate::LIVE_WRITER;
-use crate::mount::read_ahead::{Fetched, SEGMENT_AGE, Segment, fetched};
+use crate::mount::read_ahead::{SEGMENT_AGE, Segment, SegmentReceiver, fetched};
 use crate::mount::reason::Reason;
 use crate::mount::state::{FileState, Reading};
 use crate::mount::{Handle, Mount};
@@ -213,7 +213,7 @@ impl Mount {
         size: u64,
         length: u64,
         generation: u64,
-    ) -> Option<Vec<(u64, Option<Fetched>)>> {
+    ) -> Option<Vec<(u64, Option<SegmentReceiver>)>> {
         let mut ahead = handle.ahead.lock();
         // A read that began before the generation rose may use the newer segments.
         if ahead.generation < generation {
@@ -326,8 +326,7 @@ impl Mount {
         .await?;
         let first = part.offset / BLOCK_SIZE_BYTES;
         let blocks = (part.offset + part.length).div_ceil(BLOCK_SIZE_BYTES) - first;
-        let table = self.chunks.routing().with_table(file.layout.table, deadline).await?;
-        let chain = file.chain_of(&table, part.chunk.index)?;
+        let chain = self.chain_of(file, part.chunk.index, deadline).await?;
         let seen = self.chunks.seen(part.chunk);
         let (runs, mut plain) = self
             .open_cached(
@@ -368,7 +367,7 @@ impl Mount {
         &self,
         file: &FileState,
         chain: ChainId,
-        chunk: ChunkId,
+        chunk: ChunkIndex,
         block: BlockIndex,
         deadline: Instant,
     ) -> Result<(ChunkVersion, Vec<u8>)> {
@@ -382,11 +381,12 @@ impl Mount {
         &'a self,
         file: &'a FileState,
         chain: ChainId,
-        chunk: ChunkId,
+        index: ChunkIndex,
         range: (BlockIndex, u32),
         deadline: Instant,
     ) -> BoxFuture<'a, Result<Vec<VersionedBlock>>> {
         Box::pin(async move {
+            let chunk = ChunkId::new(file.data, index);
             let latest = self
                 .chunks
                 .read_latest(

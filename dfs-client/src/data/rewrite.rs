@@ -18,10 +18,10 @@ use std::sync::Arc;
 use dfs_common::planted::{self, Bug};
 use dfs_common::units::BLOCK_SIZE_BYTES;
 use dfs_common::wire::storage::BlockCondition;
-use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, Error, ErrorCode, Result};
+use dfs_common::{BlockIndex, ChainId, ChunkIndex, ChunkVersion, CutEpoch, Error, ErrorCode, Result};
 use dfs_file::acknowledged::{Entry, WrittenRun};
 use dfs_file::blocks::{PlannedRun, plan};
-use dfs_file::fate::{Fate, FoundBlock, Touched, fate, merged, touched};
+use dfs_file::fate::{BlockFate, Fate, FoundBlock, fate, merged, touched};
 use dfs_file::spans::KeptSpans;
 use dfs_net::BoxFuture;
 use tokio::sync::SemaphorePermit;
@@ -38,7 +38,7 @@ use crate::mount::state::FileState;
 struct Replay<'a> {
     file: &'a FileState,
     chain: ChainId,
-    touched: BTreeMap<(ChunkIndex, BlockIndex), Touched>,
+    touched: BTreeMap<(ChunkIndex, BlockIndex), BlockFate>,
     spans: KeptSpans,
     /// The offset up to which the file's bytes have survived all cuts since the writes were
     /// acknowledged.
@@ -222,9 +222,8 @@ impl Mount {
             cut,
             deadline,
         } = replay;
-        let chunk = ChunkId::new(file.data, run.chunk);
         let range = (run.first, run.blocks());
-        let found = self.read_blocks(file, chain, chunk, range, deadline).await?;
+        let found = self.read_blocks(file, chain, run.chunk, range, deadline).await?;
         let mut missing = Vec::new();
         for (at, (version, base)) in (0_u32..).zip(found) {
             let block = BlockIndex(run.first.0 + at);
@@ -295,10 +294,9 @@ impl Mount {
         let file = replay.file;
         for entry in entries {
             for run in &entry.runs {
-                let chunk = ChunkId::new(file.data, run.chunk);
                 let range = (run.first, run.blocks);
                 let found = self
-                    .read_blocks(file, replay.chain, chunk, range, replay.deadline)
+                    .read_blocks(file, replay.chain, run.chunk, range, replay.deadline)
                     .await?;
                 for (at, (version, _)) in (0..).zip(found) {
                     let block = BlockIndex(run.first.0 + at);

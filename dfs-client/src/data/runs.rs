@@ -9,14 +9,14 @@ use dfs_common::planted::{self, Bug};
 use dfs_common::units::{BLOCK_SIZE_BYTES, SEAL_SIZE_BYTES};
 use dfs_common::wire::storage::{BlockCondition, Mutation};
 use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, Error, ErrorCode, Result};
-use dfs_file::acknowledged::{Base, Tail, Written, WrittenRun};
+use dfs_file::acknowledged::{AcknowledgedRun, Base, Tail, WrittenRun};
 use dfs_file::blocks::{PlannedRun, plan};
 use dfs_file::dirty::Slab;
 use futures_util::future::join_all;
 use tokio::time::Instant;
 
 use super::waiting::timeout;
-use crate::chunks::{Durability, Written as Placed};
+use crate::chunks::{Durability, WriteReceipt};
 use crate::mount::Mount;
 use crate::mount::reason::Reason;
 use crate::mount::state::FileState;
@@ -36,7 +36,7 @@ impl Mount {
         slab: &Arc<Slab>,
         durability: Durability,
         deadline: Instant,
-    ) -> Result<Vec<Written>> {
+    ) -> Result<Vec<AcknowledgedRun>> {
         let permits = slab.size_bytes as u32;
         let no_room = || {
             format!(
@@ -61,9 +61,8 @@ impl Mount {
         (slab, mut run): (&Slab, PlannedRun<'_>),
         durability: Durability,
         deadline: Instant,
-    ) -> Result<Written> {
-        let table = self.chunks.routing().with_table(file.layout.table, deadline).await?;
-        let chain = file.chain_of(&table, run.chunk)?;
+    ) -> Result<AcknowledgedRun> {
+        let chain = self.chain_of(file, run.chunk, deadline).await?;
         let mut from = BaseFrom::Memory;
         let mut attempt = 0;
         loop {
@@ -97,9 +96,9 @@ impl Mount {
                 // With an old epoch, the next sync would notice the loss.
                 let epoch = dfs_common::Epoch(u64::MAX);
                 (sent, cut) = (
-                    Ok(Placed {
+                    Ok(WriteReceipt {
                         epoch,
-                        ..Placed::default()
+                        ..WriteReceipt::default()
                     }),
                     file.inner.lock().cut(),
                 );
@@ -112,7 +111,7 @@ impl Mount {
                     };
                     note_tail(file, &run, written.version);
                     let bases = self.note_bases(file, (chain, run.chunk), &conditions, &bases);
-                    return Ok(Written {
+                    return Ok(AcknowledgedRun {
                         run: WrittenRun {
                             chunk: run.chunk,
                             first: run.first,
@@ -187,12 +186,11 @@ impl Mount {
         (from, layers): (BaseFrom, &Layers),
         deadline: Instant,
     ) -> Result<(Vec<BlockCondition>, Vec<Vec<u8>>)> {
-        let chunk = ChunkId::new(file.data, run.chunk);
         let mut conditions = Vec::with_capacity(run.partial.len());
         let mut bases = Vec::with_capacity(run.partial.len());
         let partial: Vec<BlockIndex> = run.partial.keys().copied().collect();
         for block in partial {
-            let (version, base) = self.base_of(file, chain, chunk, block, from, deadline).await?;
+            let (version, base) = self.base_of(file, chain, run.chunk, block, from, deadline).await?;
             self.check_within(file, (run.chunk, block), base.len(), deadline)
                 .await?;
             if version == ChunkVersion::NONE {
@@ -244,7 +242,7 @@ impl Mount {
         (conditions, cut): (Vec<BlockCondition>, CutEpoch),
         durability: Durability,
         deadline: Instant,
-    ) -> Result<Placed> {
+    ) -> Result<WriteReceipt> {
         let mutation = Mutation::Write {
             first: run.first,
             blocks: run.blocks(),
@@ -279,17 +277,17 @@ impl Mount {
         &self,
         file: &FileState,
         chain: ChainId,
-        chunk: ChunkId,
+        chunk: ChunkIndex,
         block: BlockIndex,
         from: BaseFrom,
         deadline: Instant,
     ) -> Result<(ChunkVersion, Vec<u8>)> {
         if from == BaseFrom::Memory {
             let inner = file.inner.lock();
-            let start = file.layout.block_start(chunk.index, block);
+            let start = file.layout.block_start(chunk, block);
             // Beyond the end it is useless, because the file was truncated since.
             if let Some(tail) = inner.tail()
-                && tail.chunk == chunk.index
+                && tail.chunk == chunk
                 && tail.block == block
                 && start + tail.content.len() as u64 <= inner.stable_length()
             {
@@ -300,6 +298,12 @@ impl Mount {
             }
         }
         self.read_block(file, chain, chunk, block, deadline).await
+    }
+
+    /// The chain of a chunk, once the file's chain table is known.
+    pub(super) async fn chain_of(&self, file: &FileState, index: ChunkIndex, deadline: Instant) -> Result<ChainId> {
+        let table = self.chunks.routing().with_table(file.layout.table, deadline).await?;
+        file.chain_of(&table, index)
     }
 }
 

@@ -15,7 +15,7 @@ use futures_util::future::try_join_all;
 use tokio::time::Instant;
 
 use super::fsync::VOUCHES_FOR_NOTHING;
-use super::waiting::timeout;
+use super::waiting::exclude_writes;
 use super::writer::unexpected_change;
 use crate::mount::Mount;
 use crate::mount::state::FileState;
@@ -123,10 +123,8 @@ impl Mount {
             if age == BaseAge::New {
                 return Result::<bool>::Ok(true);
             }
-            let (start, wanted) = (
-                (ChunkIndex(0), BlockIndex(0)),
-                RunsWanted::ChangedSince(base.snapshot.slot()),
-            );
+            let start = (ChunkIndex(0), BlockIndex(0));
+            let wanted = RunsWanted::ChangedSince(base.snapshot.slot());
             Ok(self
                 .chunks
                 .file_runs(chain, source.stored(), start, wanted, deadline)
@@ -152,8 +150,7 @@ impl Mount {
         deadline: Instant,
     ) -> Result<()> {
         let inode = file.inode;
-        let late = || format!("clone into inode {inode}: earlier writes to it have not finished");
-        let _alone = timeout(deadline, file.gate.write(), late).await?;
+        let _alone = exclude_writes(file, "clone into", deadline).await?;
         self.drain(file, deadline).await?;
         let _lease = self.lease(file, deadline).await?;
         let _turn = self.turn(file, "clone", deadline).await?;

@@ -122,18 +122,14 @@ impl Mount {
     ) -> Result<()> {
         let whose = (self.session.id(), dfs_common::InodeId(0));
         let synced = self.chunks.sync(chain, level, writes.since(), whose, deadline).await;
-        let lost = match synced {
+        let outcome = match synced {
             Ok(()) => {
                 let mut background = self.background.lock();
                 background.durable.entry((level, chain)).or_default().add(writes);
-                None
+                Ok(())
             }
-            Err(error) if error.code == ErrorCode::UnsyncedLost => Some(error),
+            Err(error) if error.code == ErrorCode::UnsyncedLost => self.recover(level, chain, &error, deadline).await,
             Err(error) => return Err(error),
-        };
-        let outcome = match lost {
-            Some(error) => self.recover(level, chain, &error, deadline).await,
-            None => Ok(()),
         };
         // What could not be written again yet stays due.
         if outcome

@@ -31,7 +31,7 @@ use dfs_tasks::trace;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::waiting::{LOOK_EVERY, join_all, timeout};
+use super::waiting::{LOOK_EVERY, exclude_writes, join_all};
 use super::writer::{too_big, unexpected_change};
 use crate::chunks::Durability;
 use crate::meta::SYSTEM;
@@ -82,13 +82,7 @@ impl Mount {
         length: u64,
         deadline: Instant,
     ) -> Result<Attributes> {
-        let _alone = timeout(deadline, file.gate.write(), || {
-            format!(
-                "truncate of inode {}: earlier writes to it have not finished",
-                file.inode
-            )
-        })
-        .await?;
+        let _alone = exclude_writes(file, "truncate of", deadline).await?;
         self.drain(file, deadline).await?;
         // Otherwise other mounts would go on writing between the steps of the truncation.
         let _lease = self.lease(file, deadline).await?;
@@ -151,13 +145,7 @@ impl Mount {
     /// Called before a write beyond the end: removes what others may have left between the end and
     /// the write. A file that this mount holds has nothing there.
     pub(super) async fn clear_gap(self: &Arc<Self>, file: &Arc<FileState>, to: u64, deadline: Instant) -> Result<()> {
-        let _alone = timeout(deadline, file.gate.write(), || {
-            format!(
-                "write beyond the end of inode {}: earlier writes to it have not finished",
-                file.inode
-            )
-        })
-        .await?;
+        let _alone = exclude_writes(file, "write beyond the end of", deadline).await?;
         if file.inner.lock().length() >= to {
             return Ok(());
         }
@@ -571,11 +559,9 @@ impl Mount {
         edit: &(dyn Fn(&mut Vec<u8>) + Sync),
         deadline: Instant,
     ) -> Result<()> {
-        let chunk = ChunkId::new(file.data, index);
         loop {
-            let table = self.chunks.routing().with_table(file.layout.table, deadline).await?;
-            let chain = file.chain_of(&table, index)?;
-            let (version, mut base) = self.read_block(file, chain, chunk, block, deadline).await?;
+            let chain = self.chain_of(file, index, deadline).await?;
+            let (version, mut base) = self.read_block(file, chain, index, block, deadline).await?;
             let before = base.clone();
             edit(&mut base);
             if base == before {
@@ -628,8 +614,7 @@ impl Mount {
         payload: Bytes,
         deadline: Instant,
     ) -> Result<ChunkVersion> {
-        let table = self.chunks.routing().with_table(file.layout.table, deadline).await?;
-        let chain = file.chain_of(&table, index)?;
+        let chain = self.chain_of(file, index, deadline).await?;
         let chunk = ChunkId::new(file.data, index);
         let how = (file.write_level, Durability::Now);
         self.chunks

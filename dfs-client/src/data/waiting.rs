@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use dfs_common::Result;
+use tokio::sync::RwLockWriteGuard;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::mount::reason::Reason;
+use crate::mount::state::FileState;
 
 /// Interval between checks of a file that another mount is about to commit or to cut.
 pub(super) const LOOK_EVERY: Duration = Duration::from_millis(50);
@@ -36,4 +38,15 @@ pub(crate) async fn timeout<T>(
         tracing::warn!("{reason}");
         reason.into()
     })
+}
+
+/// Waits for the writes in progress, and keeps new ones out. `what` names the call for the error,
+/// as in "truncate of".
+pub(crate) async fn exclude_writes<'a>(
+    file: &'a FileState,
+    what: &str,
+    deadline: Instant,
+) -> Result<RwLockWriteGuard<'a, ()>> {
+    let late = || format!("{what} inode {}: earlier writes to it have not finished", file.inode);
+    timeout(deadline, file.gate.write(), late).await
 }

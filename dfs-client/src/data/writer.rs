@@ -12,14 +12,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use dfs_common::wire::callback::FileUse;
 use dfs_common::{Error, ErrorCode, InodeId, Level, Result};
-use dfs_file::acknowledged::Written;
+use dfs_file::acknowledged::AcknowledgedRun;
 use dfs_file::arrival::Arrival;
 use dfs_file::dirty::{FLUSH_AGE_MS, Slab, SlabIndex};
 use dfs_file::kept::MAX_KEPT_BYTES;
 use dfs_file::kernel_pages::Contents;
 use dfs_file::state::{FileCore, Streak};
 use dfs_file::write_state::Need;
-use dfs_file::writes::Buffered;
+use dfs_file::writes::BufferedWrite;
 use dfs_net::BoxFuture;
 use dfs_tasks::{contained, inline, trace};
 use tokio::time::Instant;
@@ -74,13 +74,13 @@ enum Put {
 #[derive(Clone, Copy, Debug, Default)]
 struct Afterwards {
     /// Other kernels may have its pages, or lack this length.
-    callback: Option<Changed>,
+    callback: Option<FileChange>,
     /// It was appended elsewhere than this machine's kernel assumes, and ends here.
     displaced: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Changed {
+enum FileChange {
     Content,
     Length(u64),
     /// By the kernel, which may be writing back for another mount's callback.
@@ -89,7 +89,7 @@ enum Changed {
 
 /// One write, over all its attempts.
 #[derive(Clone, Copy)]
-struct Writing<'a> {
+struct WriteCall<'a> {
     offset: u64,
     data: &'a Bytes,
     origin: Origin,
@@ -138,7 +138,7 @@ impl Mount {
                 }
                 watch.last_drop()
             };
-            let mut writing = Writing {
+            let mut writing = WriteCall {
                 offset,
                 data,
                 origin,
@@ -196,9 +196,9 @@ impl Mount {
     async fn finish_write(self: &Arc<Self>, file: &Arc<FileState>, then: Afterwards) {
         match then.callback {
             None => {}
-            Some(Changed::Content) => self.call_readers(file, None).await,
-            Some(Changed::Length(length)) => self.call_readers(file, Some(length)).await,
-            Some(Changed::Mapping) => self.call_readers_soon(file),
+            Some(FileChange::Content) => self.call_readers(file, None).await,
+            Some(FileChange::Length(length)) => self.call_readers(file, Some(length)).await,
+            Some(FileChange::Mapping) => self.call_readers_soon(file),
         }
         if let Some(pages) = self.pages.get().filter(|_| then.displaced.is_some()) {
             pages.refresh(self, file.inode, then.displaced).await;
@@ -210,10 +210,10 @@ impl Mount {
         &self,
         handle: &Handle,
         inner: &mut FileCore,
-        writing: Writing<'_>,
+        writing: WriteCall<'_>,
         cover: &Cover<'_>,
     ) -> Vec<Range<usize>> {
-        let (file, Writing { offset, data, .. }) = (&handle.file, writing);
+        let (file, WriteCall { offset, data, .. }) = (&handle.file, writing);
         let history = inner.history(file.session);
         if writing.origin != Origin::Mapping {
             if handle.mode.is_cached() {
@@ -248,13 +248,11 @@ impl Mount {
         changed
     }
 
-    fn put(self: &Arc<Self>, handle: &Handle, writing: Writing<'_>, cover: &Cover<'_>) -> Result<Put> {
-        let (
-            file,
-            Writing {
-                offset, data, origin, ..
-            },
-        ) = (&handle.file, writing);
+    fn put(self: &Arc<Self>, handle: &Handle, writing: WriteCall<'_>, cover: &Cover<'_>) -> Result<Put> {
+        let file = &handle.file;
+        let WriteCall {
+            offset, data, origin, ..
+        } = writing;
         let mut inner = file.inner.lock();
         if !matches!(cover, Cover::Waived) && !self.may_buffer(file) {
             return Ok(Put::Uncovered);
@@ -301,14 +299,14 @@ impl Mount {
         then.callback = match origin {
             _ if !may_call || inner.readers().file_use() == FileUse::Closed => None,
             Origin::Mapping => {
-                (inner.readers().may_have_pages() && inner.readers_mut().owe()).then_some(Changed::Mapping)
+                (inner.readers().may_have_pages() && inner.readers_mut().owe()).then_some(FileChange::Mapping)
             }
-            _ if end > length => Some(Changed::Length(end)),
-            _ => inner.readers().may_have_pages().then_some(Changed::Content),
+            _ if end > length => Some(FileChange::Length(end)),
+            _ => inner.readers().may_have_pages().then_some(FileChange::Content),
         };
         let (now_ms, time) = (self.now_ms(), self.session.file_clock.now());
         let grown = inner.buffer(
-            Buffered {
+            BufferedWrite {
                 offset: at,
                 data,
                 changed,
@@ -406,7 +404,7 @@ impl Mount {
         file: &Arc<FileState>,
         slab: &Arc<Slab>,
         durability: Durability,
-    ) -> (u64, Result<Vec<Written>>) {
+    ) -> (u64, Result<Vec<AcknowledgedRun>>) {
         loop {
             // Before any permit is taken, since the check may need them all.
             let checked = contained(self.check_end(file, slab)).await;
@@ -434,7 +432,7 @@ impl Mount {
         slab: &Arc<Slab>,
         durability: Durability,
         deadline: Instant,
-    ) -> Result<Vec<Written>> {
+    ) -> Result<Vec<AcknowledgedRun>> {
         loop {
             match self.send_slab(file, slab, durability, deadline).await {
                 Err(error) if error.code == ErrorCode::StaleCut && Instant::now() < deadline => {

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use dfs_common::wire::namespace::{Attributes, Caller, NewMode, SetAttributes};
 use dfs_common::{ErrorCode, FileHandleId, InodeId, Result};
-use dfs_tasks::inline::{self, Started};
+use dfs_tasks::inline::{self, StartOutcome};
 use tokio::io::{AsyncRead, AsyncSeek, AsyncWrite, ReadBuf};
 
 use super::walk::{LastLink, UMASK, at, ends_with_slash, walk};
@@ -126,7 +126,7 @@ impl Drop for Handle {
     }
 }
 
-enum Done {
+enum Completion {
     Read(Bytes),
     Written,
     Flushed,
@@ -143,7 +143,7 @@ pub struct File {
     position: u64,
     /// Bytes at the position that were read for a larger buffer than the caller has now.
     unread: Bytes,
-    in_progress: Option<Started<Result<Done>>>,
+    in_progress: Option<StartOutcome<Result<Completion>>>,
 }
 
 impl std::fmt::Debug for File {
@@ -228,22 +228,27 @@ impl File {
 
     fn begin<F>(&mut self, work: impl FnOnce(Arc<Handle>) -> F)
     where
-        F: Future<Output = Result<Done>> + Send + 'static,
+        F: Future<Output = Result<Completion>> + Send + 'static,
     {
         self.unread.clear();
         self.in_progress = Some(inline::start(work(Arc::clone(&self.handle))));
     }
 
     /// The outcome of the operation that is in progress, if there is one.
-    fn poll_done(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Option<Done>>> {
-        if let Some(Started::Waiting(task)) = &mut self.in_progress {
+    fn poll_done(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Option<Completion>>> {
+        if let Some(StartOutcome::Waiting(task)) = &mut self.in_progress {
             let outcome = ready!(Pin::new(task).poll(context));
-            self.in_progress = Some(Started::Done(outcome));
+            self.in_progress = Some(StartOutcome::Done(outcome));
         }
-        let Some(outcome) = self.in_progress.take().and_then(Started::done).map(Result::flatten) else {
+        let Some(outcome) = self
+            .in_progress
+            .take()
+            .and_then(StartOutcome::done)
+            .map(Result::flatten)
+        else {
             return Poll::Ready(Ok(None));
         };
-        if let Ok(Done::Moved(position)) = outcome {
+        if let Ok(Completion::Moved(position)) = outcome {
             self.position = position;
         }
         Poll::Ready(outcome.map(Some).map_err(at(&self.path)))
@@ -302,12 +307,12 @@ impl AsyncRead for File {
             return Poll::Ready(Err(at(&self.path)(Reason::NotForReading(self.handle.inode).into())));
         }
         while self.unread.is_empty() && buffer.remaining() > 0 {
-            if let Some(Done::Read(bytes)) = ready!(self.poll_done(context))? {
+            if let Some(Completion::Read(bytes)) = ready!(self.poll_done(context))? {
                 self.unread = bytes;
                 break;
             }
             let (offset, size) = (self.position, buffer.remaining().min(TRANSFER_MAX) as u32);
-            self.begin(|handle| async move { handle.client.read(handle.id, offset, size).await.map(Done::Read) });
+            self.begin(|handle| async move { handle.client.read(handle.id, offset, size).await.map(Completion::Read) });
         }
         let count = self.unread.len().min(buffer.remaining());
         buffer.put_slice(&self.unread.split_to(count));
@@ -331,9 +336,9 @@ impl AsyncWrite for File {
                 .client
                 .write(handle.id, offset, data)
                 .await
-                .map(|_| Done::Written)
+                .map(|_| Completion::Written)
         });
-        if matches!(self.in_progress, Some(Started::Done(_))) {
+        if matches!(self.in_progress, Some(StartOutcome::Done(_))) {
             ready!(self.poll_done(context))?;
         }
         if !self.mode.append {
@@ -343,8 +348,8 @@ impl AsyncWrite for File {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        while !matches!(ready!(self.poll_done(context))?, Some(Done::Flushed)) {
-            self.begin(|handle| async move { handle.client.flush(handle.id).await.map(|()| Done::Flushed) });
+        while !matches!(ready!(self.poll_done(context))?, Some(Completion::Flushed)) {
+            self.begin(|handle| async move { handle.client.flush(handle.id).await.map(|()| Completion::Flushed) });
         }
         Poll::Ready(Ok(()))
     }
@@ -367,7 +372,7 @@ impl AsyncSeek for File {
                 SeekFrom::End(by) => (handle.client.attributes(handle.inode).await?.length_bytes, by),
             };
             let target = from.checked_add_signed(by).filter(|&it| i64::try_from(it).is_ok());
-            Ok(Done::Moved(target.ok_or(ErrorCode::InvalidArgument)?))
+            Ok(Completion::Moved(target.ok_or(ErrorCode::InvalidArgument)?))
         });
         Ok(())
     }

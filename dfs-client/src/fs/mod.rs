@@ -32,25 +32,20 @@ use std::io;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 
-use dfs_common::wire::namespace::{Attributes, Caller, FileKind, NewMode, RenameMode, SetAttributes};
-use dfs_common::{ErrorCode, InodeId, Result};
+use dfs_common::wire::namespace::{Attributes, Caller, FileKind, RenameMode, SetAttributes};
+use dfs_common::{ErrorCode, InodeId, Result, ValidName};
 use dfs_crypto::{Credentials, Keyring};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 pub use self::file::{File, OpenOptions};
 pub use self::transaction::Transaction;
-use self::walk::{LastLink, UMASK, at, walk};
+use self::walk::{LastLink, NEW_DIRECTORY, at, walk};
 use crate::client::Client;
 use crate::config_file;
 use crate::options::ClientOptions;
 
 /// Entries of a directory that are asked for together.
 const PAGE: u32 = 512;
-
-const NEW_DIRECTORY: NewMode = NewMode {
-    mode: 0o777,
-    umask: UMASK,
-};
 
 /// One session with a cluster. Clones share it.
 #[derive(Clone, Debug)]
@@ -171,12 +166,8 @@ impl FileSystem {
 
     pub async fn create_dir(&self, path: impl AsRef<Path>) -> io::Result<()> {
         let path = path.as_ref();
-        let made = async {
-            let (parent, name) = walk(&self.client, path, LastLink::Keep)
-                .await?
-                .place(ErrorCode::Exists)?;
-            self.client.mkdir(self.caller, parent, &name, NEW_DIRECTORY).await
-        };
+        let (parent, name) = self.place(path, ErrorCode::Exists).await.map_err(at(path))?;
+        let made = self.client.mkdir(self.caller, parent, &name, NEW_DIRECTORY);
         made.await.map(drop).map_err(at(path))
     }
 
@@ -201,24 +192,16 @@ impl FileSystem {
 
     pub async fn remove_file(&self, path: impl AsRef<Path>) -> io::Result<()> {
         let path = path.as_ref();
-        let removed = async {
-            let (parent, name) = walk(&self.client, path, LastLink::Keep)
-                .await?
-                .place(ErrorCode::IsDirectory)?;
-            self.client.unlink(self.caller, parent, &name).await
-        };
+        let (parent, name) = self.place(path, ErrorCode::IsDirectory).await.map_err(at(path))?;
+        let removed = self.client.unlink(self.caller, parent, &name);
         removed.await.map_err(at(path))
     }
 
     /// Removes an empty directory.
     pub async fn remove_dir(&self, path: impl AsRef<Path>) -> io::Result<()> {
         let path = path.as_ref();
-        let removed = async {
-            let (parent, name) = walk(&self.client, path, LastLink::Keep)
-                .await?
-                .place(ErrorCode::InvalidArgument)?;
-            self.client.rmdir(self.caller, parent, &name).await
-        };
+        let (parent, name) = self.place(path, ErrorCode::InvalidArgument).await.map_err(at(path))?;
+        let removed = self.client.rmdir(self.caller, parent, &name);
         removed.await.map_err(at(path))
     }
 
@@ -230,9 +213,7 @@ impl FileSystem {
 
     async fn remove_tree(&self, path: &Path) -> Result<()> {
         let client = &self.client;
-        let (parent, name) = walk(client, path, LastLink::Keep)
-            .await?
-            .place(ErrorCode::InvalidArgument)?;
+        let (parent, name) = self.place(path, ErrorCode::InvalidArgument).await?;
         let top = client.lookup(parent, &name).await?;
         if top.kind == FileKind::Symlink {
             return client.unlink(self.caller, parent, &name).await;
@@ -257,9 +238,8 @@ impl FileSystem {
     /// Moves a name atomically, and replaces what is at `to`. Both must be in one volume.
     pub async fn rename(&self, from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
         let (from, to) = (from.as_ref(), to.as_ref());
-        let place = async |path| walk(&self.client, path, LastLink::Keep).await?.place(ErrorCode::Busy);
-        let (parent, name) = place(from).await.map_err(at(from))?;
-        let (new_parent, new_name) = place(to).await.map_err(at(to))?;
+        let (parent, name) = self.place(from, ErrorCode::Busy).await.map_err(at(from))?;
+        let (new_parent, new_name) = self.place(to, ErrorCode::Busy).await.map_err(at(to))?;
         let renamed = self
             .client
             .rename(self.caller, parent, &name, new_parent, &new_name, RenameMode::Replace);
@@ -271,12 +251,8 @@ impl FileSystem {
     /// Creates a symlink at `link`.
     pub async fn symlink(&self, target: impl AsRef<Path>, link: impl AsRef<Path>) -> io::Result<()> {
         let (target, link) = (target.as_ref().as_os_str().as_bytes(), link.as_ref());
-        let made = async {
-            let (parent, name) = walk(&self.client, link, LastLink::Keep)
-                .await?
-                .place(ErrorCode::Exists)?;
-            self.client.symlink(self.caller, parent, &name, target).await
-        };
+        let (parent, name) = self.place(link, ErrorCode::Exists).await.map_err(at(link))?;
+        let made = self.client.symlink(self.caller, parent, &name, target);
         made.await.map(drop).map_err(at(link))
     }
 
@@ -308,6 +284,11 @@ impl FileSystem {
     /// lost when the program exits.
     pub async fn close(&self) -> io::Result<()> {
         self.client.close().await.map_err(at(Path::new("/")))
+    }
+
+    /// The directory and the last name of a path, or this error if it does not end with a name.
+    async fn place(&self, path: &Path, otherwise: ErrorCode) -> Result<(InodeId, ValidName)> {
+        walk(&self.client, path, LastLink::Keep).await?.place(otherwise)
     }
 
     async fn find(&self, path: &Path, last: LastLink) -> Result<Attributes> {

@@ -4,12 +4,16 @@ use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use dfs_common::wire::namespace::{Attributes, FileKind};
+use dfs_common::wire::namespace::{Attributes, FileKind, NewMode};
 use dfs_common::{Error, ErrorCode, InodeId, Result, ValidName};
 
 use crate::client::Client;
 
 pub(super) const UMASK: u32 = 0o022;
+pub(super) const NEW_DIRECTORY: NewMode = NewMode {
+    mode: 0o777,
+    umask: UMASK,
+};
 
 /// Symlinks on one path. Linux allows as many.
 const LINKS_MAX: u32 = 40;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use dfs_common::wire::namespace::{Attributes, NamespaceOp};
 use dfs_common::{InodeId, Place, ValidName};
-use dfs_lease::{Name, Outdated, Shown};
+use dfs_lease::{Invalidations, KernelAnswers, Name};
 use dfs_net::BoxFuture;
 use parking_lot::{MutexGuard, RwLockReadGuard};
 
@@ -85,10 +85,8 @@ impl Showing<'_> {
             self.answers.push(Answer::Brief(inode, parent));
             return Duration::from_millis(BRIEF_MS);
         }
-        let (name, keep_ms) = (
-            place.map(|(parent, name)| (parent, name.clone())),
-            LASTING_MS.min(left_ms),
-        );
+        let name = place.map(|(parent, name)| (parent, name.clone()));
+        let keep_ms = LASTING_MS.min(left_ms);
         self.answers.push(Answer::Lasting(inode, name, keep_ms));
         Duration::from_millis(keep_ms)
     }
@@ -149,12 +147,12 @@ impl Kernel {
     }
 
     /// Waits for the answers that are on their way to the kernel.
-    fn all_shown(&self) -> MutexGuard<'_, Shown> {
+    fn all_shown(&self) -> MutexGuard<'_, KernelAnswers> {
         drop(self.replies.write());
         self.shown.lock()
     }
 
-    async fn outwait(&self, outdated: Outdated) {
+    async fn outwait(&self, outdated: Invalidations) {
         let (brief_until_ms, until_ms) = (outdated.brief_until_ms, forgotten_ms(&outdated));
         match self.cache.get().filter(|_| self.now_ms() < until_ms) {
             // If the kernel takes longer than that, it has forgotten them by itself.
@@ -167,7 +165,7 @@ impl Kernel {
         self.sleep_until_ms(brief_until_ms).await;
     }
 
-    async fn drop_outdated(&self, kernel: &Arc<dyn KernelCache>, mut left: Outdated) {
+    async fn drop_outdated(&self, kernel: &Arc<dyn KernelCache>, mut left: Invalidations) {
         left.attributes = drop_attributes(kernel, left.attributes).await;
         if left.attributes.is_empty() && left.names.is_empty() {
             return;
@@ -206,7 +204,7 @@ impl Kernel {
 }
 
 /// When the kernel has forgotten the attributes and the lasting names by itself.
-fn forgotten_ms(outdated: &Outdated) -> u64 {
+fn forgotten_ms(outdated: &Invalidations) -> u64 {
     outdated
         .attributes
         .values()

@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use dfs_common::InodeId;
-use dfs_lease::Shown;
+use dfs_lease::KernelAnswers;
 use parking_lot::{Mutex, RwLock};
 
 use super::cache::KernelCache;
@@ -11,7 +11,7 @@ use crate::leader::Leader;
 
 pub(crate) struct Kernel {
     pub(super) cache: OnceLock<Arc<dyn KernelCache>>,
-    pub(super) shown: Mutex<Shown>,
+    pub(super) shown: Mutex<KernelAnswers>,
     /// Shared by answers on their way to the kernel, from the check that they are current until the
     /// kernel has them. Whoever locks it exclusively knows that all earlier answers are in `shown`.
     pub(super) replies: RwLock<()>,

@@ -10,7 +10,7 @@ use dfs_common::wire::meta::{MetaRequest, MetaResponse, UpdateId};
 use dfs_common::{ErrorCode, Result};
 use dfs_lease::{LeaseQuorum, Poll, Renewal, WriteAttempt};
 use dfs_net::GroupLeader;
-use dfs_net::quorum::{Agreed, Call, Reserve, ask_all};
+use dfs_net::quorum::{Call, QuorumAnswer, Reserve, ask_all};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -35,9 +35,9 @@ pub(super) struct Quorum {
 }
 
 /// Ends an attempt also when its caller gives up.
-struct Attempting<'a>(&'a Quorum, Option<Arc<WriteAttempt>>);
+struct AttemptGuard<'a>(&'a Quorum, Option<Arc<WriteAttempt>>);
 
-impl Attempting<'_> {
+impl AttemptGuard<'_> {
     fn end(&mut self, grant: Option<&WriteGrant>) -> bool {
         self.1
             .take()
@@ -45,14 +45,14 @@ impl Attempting<'_> {
     }
 }
 
-impl Drop for Attempting<'_> {
+impl Drop for AttemptGuard<'_> {
     fn drop(&mut self) {
         self.end(None);
     }
 }
 
-const fn at_once(response: MetaResponse) -> Agreed {
-    Agreed {
+const fn at_once(response: MetaResponse) -> QuorumAnswer {
+    QuorumAnswer {
         response,
         repeated: false,
     }
@@ -95,7 +95,7 @@ impl Quorum {
         self.call(at, request.clone(), time).await
     }
 
-    pub(super) async fn ask(self: &Arc<Self>, request: &MetaRequest, deadline: Instant) -> Result<Agreed> {
+    pub(super) async fn ask(self: &Arc<Self>, request: &MetaRequest, deadline: Instant) -> Result<QuorumAnswer> {
         match request {
             MetaRequest::WriteLease(request) => return self.write_lease(request, deadline).await,
             MetaRequest::Paused(paused) => self.with_leases(|leases| leases.paused(*paused)),
@@ -110,13 +110,11 @@ impl Quorum {
         Ok(at_once(MetaResponse::Administered))
     }
 
-    async fn ask_alike(self: &Arc<Self>, request: &MetaRequest, deadline: Instant) -> Result<Agreed> {
+    async fn ask_alike(self: &Arc<Self>, request: &MetaRequest, deadline: Instant) -> Result<QuorumAnswer> {
         let (request, id) = (Arc::new(request.clone()), UpdateId::fresh());
         let call = |at: usize, time| -> Call {
-            let (call, this) = (
-                self.group.call_copy(at, (Arc::clone(&request), id), time),
-                Arc::clone(self),
-            );
+            let call = self.group.call_copy(at, (Arc::clone(&request), id), time);
+            let this = Arc::clone(self);
             Box::pin(async move {
                 let mut answer = call.await;
                 match &mut answer {
@@ -153,12 +151,12 @@ impl Quorum {
         Ok(agreed)
     }
 
-    async fn write_lease(self: &Arc<Self>, request: &WriteLeaseRequest, deadline: Instant) -> Result<Agreed> {
+    async fn write_lease(self: &Arc<Self>, request: &WriteLeaseRequest, deadline: Instant) -> Result<QuorumAnswer> {
         let refused = at_once(MetaResponse::WriteLease(None));
         let Some(attempt) = self.with_leases(|leases| leases.begin_write(request)).map(Arc::new) else {
             return Ok(refused);
         };
-        let mut attempting = Attempting(self, Some(Arc::clone(&attempt)));
+        let mut attempting = AttemptGuard(self, Some(Arc::clone(&attempt)));
         let call = |at: usize, time| -> Call {
             let own = self.leases.lock().write_request(at, attempt.wanted.clone(), Vec::new());
             let (run, this, attempt) = (own.run, Arc::clone(self), Arc::clone(&attempt));

@@ -1,6 +1,6 @@
 //! Why the leader of the metadata group gives no usable answer.
 
-use dfs_common::{Error, ErrorCode, NodeName};
+use dfs_common::{Error, NodeName};
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Reason {
@@ -16,16 +16,12 @@ pub(super) enum Reason {
     Mismatch,
 }
 
-impl dfs_common::Reason for Reason {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::NoServer => ErrorCode::InvalidArgument,
-            Self::NotLeader(_) => ErrorCode::NotLeader,
-            Self::NoLeader { .. } => ErrorCode::Timeout,
-            Self::Unexpected(_) | Self::Mismatch => ErrorCode::BadMessage,
-        }
-    }
-}
+dfs_common::error_code!(Reason {
+    NoServer => InvalidArgument,
+    NotLeader => NotLeader,
+    NoLeader => Timeout,
+    Unexpected | Mismatch => BadMessage,
+});
 
 /// The error for an answer that does not fit what was asked.
 pub(crate) fn unexpected(to: &'static str) -> Error {

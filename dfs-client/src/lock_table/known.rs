@@ -10,7 +10,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use super::reason::Reason;
-use super::waiting::{LockWait, Waiting};
+use super::waiting::{LockWait, WaitGuard};
 use super::waits::Waits;
 
 /// Who decides about the locks of a file.
@@ -21,7 +21,7 @@ pub(crate) enum Decider {
 }
 
 #[derive(Debug)]
-pub(crate) struct Known {
+pub(crate) struct LockCache {
     pub(crate) decider: Decider,
     /// The locks of this mount's processes.
     pub(crate) table: LockTable,
@@ -73,7 +73,7 @@ pub(crate) struct Claim {
 #[derive(Debug)]
 pub(crate) struct FileLocks {
     pub(crate) session: SessionId,
-    pub(crate) known: Mutex<Known>,
+    pub(crate) known: Mutex<LockCache>,
     /// Allows one exchange with the group about this file at a time.
     pub(crate) exchange: tokio::sync::Mutex<()>,
     pub(crate) is_returning: AtomicBool,
@@ -94,7 +94,7 @@ impl FileLocks {
 
     /// Whether the owner has a lock, or may be about to get one.
     pub(crate) fn concerns(&self, owner: &LockOwner) -> bool {
-        let claims = |known: &Known| known.claims.iter().any(|claim| claim.owner == *owner);
+        let claims = |known: &LockCache| known.claims.iter().any(|claim| claim.owner == *owner);
         self.has(owner) || claims(&self.known.lock())
     }
 
@@ -109,12 +109,12 @@ impl FileLocks {
 }
 
 /// A registered claim, until the call ends.
-pub(crate) struct Claiming<'a> {
+pub(crate) struct ClaimGuard<'a> {
     locks: &'a FileLocks,
     number: u64,
 }
 
-impl<'a> Claiming<'a> {
+impl<'a> ClaimGuard<'a> {
     pub(crate) fn begin(locks: &'a FileLocks, owner: LockOwner) -> Self {
         let claims = &mut locks.known.lock().claims;
         let number = claims.last().map_or(0, |last| last.number + 1);
@@ -155,7 +155,7 @@ impl<'a> Claiming<'a> {
     }
 }
 
-impl Drop for Claiming<'_> {
+impl Drop for ClaimGuard<'_> {
     fn drop(&mut self) {
         self.locks
             .known
@@ -195,7 +195,7 @@ impl Locks {
         }
         let fresh = Arc::new(FileLocks {
             session,
-            known: Mutex::new(Known {
+            known: Mutex::new(LockCache {
                 decider: Decider::Group,
                 table: LockTable::default(),
                 claims: Vec::new(),
@@ -224,7 +224,7 @@ impl Locks {
     }
 
     /// Records that a call waits for `wanted`, unless that would be a deadlock.
-    pub(crate) fn wait(&self, inode: InodeId, wanted: FileLock, wait: LockWait) -> Result<Waiting<'_>> {
+    pub(crate) fn wait(&self, inode: InodeId, wanted: FileLock, wait: LockWait) -> Result<WaitGuard<'_>> {
         let mut waits = self.waits.lock();
         let id = if wait == LockWait::UnlessDeadlocked {
             waits.begin(inode, wanted, |inode, lock| self.holders(inode, lock, None))
@@ -234,7 +234,7 @@ impl Locks {
         let id = id.ok_or(Reason::Deadlock {
             process: wanted.process,
         })?;
-        Ok(Waiting {
+        Ok(WaitGuard {
             waits: &self.waits,
             id,
             wait,

@@ -1,6 +1,6 @@
 //! Why a process does not get a lock.
 
-use dfs_common::{ErrorCode, InodeId, LockRefusal};
+use dfs_common::{InodeId, LockRefusal};
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Reason {
@@ -26,13 +26,9 @@ impl Reason {
     }
 }
 
-impl dfs_common::Reason for Reason {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::Conflict { .. } => ErrorCode::LockConflict,
-            Self::Full(_) => ErrorCode::NoLocks,
-            Self::Deadlock { .. } => ErrorCode::Deadlock,
-            Self::StillUnlocking(_) => ErrorCode::Timeout,
-        }
-    }
-}
+dfs_common::error_code!(Reason {
+    Conflict => LockConflict,
+    Full => NoLocks,
+    Deadlock => Deadlock,
+    StillUnlocking => Timeout,
+});

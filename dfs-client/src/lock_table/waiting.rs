@@ -27,7 +27,7 @@ pub enum LockWait {
 }
 
 /// A waiting call, until this is dropped.
-pub(crate) struct Waiting<'a> {
+pub(crate) struct WaitGuard<'a> {
     pub(crate) waits: &'a Mutex<Waits>,
     pub(crate) id: WaitId,
     pub(crate) wait: LockWait,
@@ -36,7 +36,7 @@ pub(crate) struct Waiting<'a> {
     pub(crate) since: Instant,
 }
 
-impl Waiting<'_> {
+impl WaitGuard<'_> {
     /// How long to wait before the next request: short while the lock changes hands often.
     pub(crate) fn pause(&self) -> Duration {
         let before = self.ahead.load(Ordering::Relaxed);
@@ -45,7 +45,7 @@ impl Waiting<'_> {
     }
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for WaitGuard<'_> {
     fn drop(&mut self) {
         self.waits.lock().end(self.id);
     }

@@ -35,7 +35,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 pub(super) use self::reporting::Batching;
-use super::held::{Departed, Foreseen, Held, Known};
+use super::held::{Departure, Foreseen, HoldTable, KnownTargets};
 use super::reason::Reason;
 use super::refusals::{Refusals, ReportedUpTo};
 use super::requests::Requests;
@@ -73,7 +73,7 @@ pub(super) enum End {
     clippy::large_enum_variant,
     reason = "it is nearly always an answer, which is used at once"
 )]
-pub(super) enum Own {
+pub(super) enum HeldAnswer {
     Answer(Result<NamespaceAnswer>),
     /// The name leads to this inode, which is not held.
     Inode(InodeId),
@@ -107,7 +107,7 @@ pub(super) struct Terms {
 
 #[derive(Debug, Default)]
 pub(super) struct Inner {
-    pub(super) held: Held,
+    pub(super) held: HoldTable,
     pub(super) requests: Requests,
     queue: VecDeque<Entry>,
     /// The last change that was queued.
@@ -168,13 +168,13 @@ pub(super) struct Ahead {
 }
 
 /// A request in flight whose answer may grant holds.
-pub(super) struct Sending<'a> {
+pub(super) struct RequestGuard<'a> {
     ahead: &'a Ahead,
     pub(super) epoch: HoldEpoch,
     sent: Stamp,
 }
 
-impl Sending<'_> {
+impl RequestGuard<'_> {
     pub(super) fn answered(self, op: &NamespaceOp, change: &NamespaceChange, list: ListGrant) {
         if let (
             Some(place),
@@ -196,13 +196,13 @@ impl Sending<'_> {
 }
 
 /// Inodes that left the table for a change that is sent.
-pub(super) struct Leaving<'a> {
+pub(super) struct DepartureGuard<'a> {
     ahead: &'a Ahead,
-    departed: Option<Departed>,
+    departed: Option<Departure>,
     is_sent: bool,
 }
 
-impl Leaving<'_> {
+impl DepartureGuard<'_> {
     /// From now on the change may take effect.
     pub(super) const fn sent(&mut self) {
         self.is_sent = true;
@@ -218,14 +218,14 @@ impl Leaving<'_> {
         self.end(|inner, departed| inner.held.lost(departed));
     }
 
-    fn end(mut self, how: impl FnOnce(&mut Inner, &Departed)) {
+    fn end(mut self, how: impl FnOnce(&mut Inner, &Departure)) {
         if let Some(departed) = self.departed.take() {
             self.ahead.end(|inner| how(inner, &departed));
         }
     }
 }
 
-impl Drop for Leaving<'_> {
+impl Drop for DepartureGuard<'_> {
     fn drop(&mut self) {
         if let Some(departed) = &self.departed {
             self.ahead.end(|inner| {
@@ -242,7 +242,7 @@ impl Ahead {
     pub(super) fn new(sequence: &Sequence, batching: Batching) -> Self {
         Self {
             inner: Mutex::new(Inner {
-                held: Held::new(sequence.clone()),
+                held: HoldTable::new(sequence.clone()),
                 changed: EventLog::new(sequence.clone()),
                 ..Inner::default()
             }),
@@ -294,13 +294,13 @@ impl Ahead {
     }
 
     /// Answers a read locally, if that is possible.
-    pub(super) fn read(&self, now_ms: u64, read: &NamespaceRead) -> Option<Own> {
+    pub(super) fn read(&self, now_ms: u64, read: &NamespaceRead) -> Option<HeldAnswer> {
         let inner = self.valid(now_ms)?;
         if let Some(answer) = inner.held.read(read) {
-            return Some(Own::Answer(answer));
+            return Some(HeldAnswer::Answer(answer));
         }
         match read {
-            NamespaceRead::Lookup { parent, name } => inner.held.target(*parent, name).map(Own::Inode),
+            NamespaceRead::Lookup { parent, name } => inner.held.target(*parent, name).map(HeldAnswer::Inode),
             _ => None,
         }
     }
@@ -350,7 +350,7 @@ impl Ahead {
         self.inner.lock().held.attributes(inode).is_some()
     }
 
-    /// See [`Held::holds_data`].
+    /// See [`HoldTable::holds_data`].
     pub(super) fn holds_data(&self, inode: InodeId) -> bool {
         self.inner.lock().held.holds_data(inode)
     }
@@ -375,8 +375,8 @@ impl Ahead {
 
     /// Must be called before a change is sent that was not made locally. `known` says where a name
     /// leads to, if the mount knows it from elsewhere.
-    pub(super) fn leave(&self, op: &NamespaceOp, known: &Known<'_>) -> Leaving<'_> {
-        Leaving {
+    pub(super) fn leave(&self, op: &NamespaceOp, known: &KnownTargets<'_>) -> DepartureGuard<'_> {
+        DepartureGuard {
             ahead: self,
             departed: Some(self.inner.lock().held.leave(op, known)),
             is_sent: false,
@@ -385,7 +385,7 @@ impl Ahead {
 
     /// Begins to send a creation, and returns the hold to request with it. `None` if this change,
     /// or this mount at present, cannot get one.
-    pub(super) fn sending(&self, op: &NamespaceOp) -> Option<Sending<'_>> {
+    pub(super) fn sending(&self, op: &NamespaceOp) -> Option<RequestGuard<'_>> {
         let holdable = matches!(
             op,
             NamespaceOp::Create { .. } | NamespaceOp::Mkdir { .. } | NamespaceOp::Symlink { .. }
@@ -394,9 +394,9 @@ impl Ahead {
     }
 
     /// Begins a request whose answer may grant holds.
-    pub(super) fn sending_any(&self) -> Option<Sending<'_>> {
+    pub(super) fn sending_any(&self) -> Option<RequestGuard<'_>> {
         let inner = self.inner.lock();
-        Some(Sending {
+        Some(RequestGuard {
             ahead: self,
             epoch: inner.held.epoch().filter(|_| !inner.is_stopped())?,
             sent: inner.held.now(),
@@ -466,7 +466,7 @@ impl Ahead {
         self.inner.lock().held.clear();
     }
 
-    /// See [`Held::end_epoch`].
+    /// See [`HoldTable::end_epoch`].
     pub(super) fn end_epoch(&self) {
         let mut inner = self.inner.lock();
         inner.held.end_epoch();

@@ -13,11 +13,11 @@ use dfs_common::snapshot::may_list_snapshots;
 use dfs_common::wire::lease::{RecallQuestion, Recalls};
 use dfs_common::wire::namespace::{Attributes, ListedName, NamespaceAnswer, NamespaceOp, NamespaceRead};
 use dfs_common::{ErrorCode, InodeId, Place, Result, SessionId, ValidName};
-use dfs_lease::{Changed, NamespaceCache, RunHeard, Stamp};
+use dfs_lease::{ChangeOutcome, NamespaceCache, RunHeard, Stamp};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::ahead::{End, Own};
+use super::ahead::{End, HeldAnswer};
 use super::buffers::Buffers;
 use super::held::Target;
 use super::name_cache::NameCache;
@@ -38,15 +38,15 @@ const PAUSE: Duration = Duration::from_millis(100);
 const REPORT_PATIENCE: Duration = Duration::from_millis(300);
 
 /// A change that was sent. However it ends, the cache follows.
-pub(super) struct InProgress<'a> {
+pub(super) struct ChangeGuard<'a> {
     session: &'a Session,
     op: &'a NamespaceOp,
     /// `None` once it has ended.
     asked: Option<Stamp>,
 }
 
-impl InProgress<'_> {
-    pub(super) fn changed(mut self, answer: Changed<'_>) {
+impl ChangeGuard<'_> {
+    pub(super) fn changed(mut self, answer: ChangeOutcome<'_>) {
         if let Some(asked) = self.asked.take() {
             let is_held = |inode| self.session.ahead.is_held(inode);
             self.session.leases.changed(asked, self.op, Some(answer), is_held);
@@ -60,7 +60,7 @@ impl InProgress<'_> {
     }
 }
 
-impl Drop for InProgress<'_> {
+impl Drop for ChangeGuard<'_> {
     fn drop(&mut self) {
         if let Some(asked) = self.asked {
             let is_held = |inode| self.session.ahead.is_held(inode);
@@ -70,8 +70,8 @@ impl Drop for InProgress<'_> {
 }
 
 impl Session {
-    pub(super) fn beginning<'a>(&'a self, op: &'a NamespaceOp) -> InProgress<'a> {
-        InProgress {
+    pub(super) fn beginning<'a>(&'a self, op: &'a NamespaceOp) -> ChangeGuard<'a> {
+        ChangeGuard {
             session: self,
             op,
             asked: Some(self.events.now()),
@@ -81,8 +81,8 @@ impl Session {
     /// The answer, if this mount can give it by itself.
     pub(crate) fn known(&self, read: &NamespaceRead) -> Option<Result<NamespaceAnswer>> {
         match self.ahead.read(self.now_ms(), read) {
-            Some(Own::Answer(answer)) => Some(answer),
-            Some(Own::Inode(inode)) => self.leases.read(self.now_ms(), &NamespaceRead::GetAttributes { inode }),
+            Some(HeldAnswer::Answer(answer)) => Some(answer),
+            Some(HeldAnswer::Inode(inode)) => self.leases.read(self.now_ms(), &NamespaceRead::GetAttributes { inode }),
             None => self.leases.read(self.now_ms(), read),
         }
     }
@@ -90,7 +90,7 @@ impl Session {
     /// If this mount knows where a name leads to, only the attributes are left to ask for.
     pub(super) fn shortcut(&self, read: NamespaceRead) -> NamespaceRead {
         match self.ahead.read(self.now_ms(), &read) {
-            Some(Own::Inode(inode)) => NamespaceRead::GetAttributes { inode },
+            Some(HeldAnswer::Inode(inode)) => NamespaceRead::GetAttributes { inode },
             _ => read,
         }
     }
@@ -145,7 +145,7 @@ impl Session {
             name: name.clone(),
         };
         self.vouches_if(parent, None, |cache| match self.ahead.read(self.now_ms(), &lookup) {
-            Some(own) => matches!(own, Own::Answer(Err(_))),
+            Some(own) => matches!(own, HeldAnswer::Answer(Err(_))),
             None => cache.lacks(parent, name),
         })
     }

@@ -25,19 +25,19 @@ const ANSWER_TIME: Duration = Duration::from_millis(400);
 
 /// The files to hold with a directory. A change needs the first.
 #[derive(Default)]
-struct Wanted {
+struct WantedFiles {
     files: Vec<ValidName>,
     /// How many the leader adds, in the order of the listing.
     others: u32,
 }
 
 /// A request for existing inodes.
-struct Arriving<'a> {
+struct ArrivalGuard<'a> {
     ahead: &'a Ahead,
     missing: Missing,
 }
 
-impl Drop for Arriving<'_> {
+impl Drop for ArrivalGuard<'_> {
     fn drop(&mut self) {
         self.ahead
             .inner
@@ -50,7 +50,7 @@ impl Drop for Arriving<'_> {
 }
 
 impl Ahead {
-    fn arrive(&self, op: &NamespaceOp, edited: Option<Place<'_>>) -> Option<Arriving<'_>> {
+    fn arrive(&self, op: &NamespaceOp, edited: Option<Place<'_>>) -> Option<ArrivalGuard<'_>> {
         let mut inner = self.inner.lock();
         let missing = inner.held.missing(op, edited)?;
         let may_hold = inner.held.epoch().is_some() && !inner.is_stopped() && !inner.yielding;
@@ -58,7 +58,7 @@ impl Ahead {
             return None;
         }
         inner.requests.arriving.insert(missing.directory);
-        Some(Arriving { ahead: self, missing })
+        Some(ArrivalGuard { ahead: self, missing })
     }
 
     /// The change is sent although holds were granted for it. A rename that is sent ends the holds
@@ -160,13 +160,13 @@ impl Session {
     }
 
     /// Which files to ask for. `None`: they are not worth a request.
-    async fn choose(&self, op: &NamespaceOp, missing: &Missing, deadline: Instant) -> Result<Option<Wanted>> {
+    async fn choose(&self, op: &NamespaceOp, missing: &Missing, deadline: Instant) -> Result<Option<WantedFiles>> {
         let (directory, Some(name)) = (missing.directory, &missing.file) else {
-            return Ok(Some(Wanted::default()));
+            return Ok(Some(WantedFiles::default()));
         };
         let with = |next: Vec<_>, others| {
             let files = std::iter::once(name.clone()).chain(next).collect();
-            Some(Wanted { files, others })
+            Some(WantedFiles { files, others })
         };
         if !self.ahead.is_held(directory) {
             let next = self.prefetcher.lock().following((directory, name), HELD_FIRST);
@@ -241,7 +241,7 @@ impl Session {
     async fn ask_to_hold(
         &self,
         directory: InodeId,
-        Wanted { files, others }: Wanted,
+        WantedFiles { files, others }: WantedFiles,
         deadline: Instant,
     ) -> Result<bool> {
         let session = self.id();

@@ -44,7 +44,7 @@ use crate::options::IfExists;
 use directory::Existing;
 use name_filter::NameFilter;
 
-pub(crate) use directory::{Known, Missing, Target};
+pub(crate) use directory::{KnownTargets, Missing, Target};
 
 /// Inodes in the table, and names. When there are more, all are given up and a new epoch begins.
 const MAX_HELD: usize = 65_536;
@@ -61,7 +61,7 @@ pub(crate) struct Setting<'a> {
 }
 
 /// A change that was made here, or the outcome if it was not.
-type Made = Result<Foreseen, Outcome>;
+type Forecast = Result<Foreseen, Outcome>;
 
 /// The outcome of a local change: as its caller sees it, and what the group needs to reproduce it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -137,7 +137,7 @@ enum Scope {
 
 /// The inodes that left the table for one change; see `away`.
 #[derive(Debug)]
-pub(crate) struct Departed {
+pub(crate) struct Departure {
     epoch: Option<HoldEpoch>,
     inodes: Vec<InodeId>,
     /// What the change concerns, held or not.
@@ -146,7 +146,7 @@ pub(crate) struct Departed {
 
 /// The table of held inodes; see the module.
 #[derive(Debug, Default)]
-pub(crate) struct Held {
+pub(crate) struct HoldTable {
     epoch: Option<HoldEpoch>,
     next: InodeId,
     end: InodeId,
@@ -159,13 +159,13 @@ pub(crate) struct Held {
     names_count: usize,
     /// Held directories that were not created here.
     existing: BTreeMap<InodeId, Existing>,
-    /// Held files that were not created here; see [`Held::holds_data`].
+    /// Held files that were not created here; see [`HoldTable::holds_data`].
     names_only: BTreeSet<InodeId>,
     /// Requests for existing inodes in this epoch that the group has not refused.
     requested: usize,
     /// Changes that were sent and are not answered yet, by what they concern.
     under_way: BTreeMap<Scope, usize>,
-    /// Inodes that come back with the answer to a change; see [`Departed`].
+    /// Inodes that come back with the answer to a change; see [`Departure`].
     away: BTreeSet<InodeId>,
     /// The directory that each held directory is in.
     parents: BTreeMap<InodeId, InodeId>,
@@ -191,7 +191,7 @@ fn is_usable(attributes: &Attributes) -> bool {
     may_use || attributes.kind != FileKind::Directory
 }
 
-impl Held {
+impl HoldTable {
     pub(crate) fn new(sequence: Sequence) -> Self {
         Self {
             events: EventLog::new(sequence),
@@ -303,8 +303,8 @@ impl Held {
     }
 
     /// Must be called before a change is sent that is not made here: drops the inodes that it
-    /// touches. The result must be passed to [`Held::back`] or [`Held::lost`].
-    pub(crate) fn leave(&mut self, op: &NamespaceOp, known: &Known<'_>) -> Departed {
+    /// touches. The result must be passed to [`HoldTable::back`] or [`HoldTable::lost`].
+    pub(crate) fn leave(&mut self, op: &NamespaceOp, known: &KnownTargets<'_>) -> Departure {
         let departed = self.send_away(op);
         self.drop_nameless(op, known);
         for parent in op.parents() {
@@ -477,7 +477,7 @@ impl Held {
         }
     }
 
-    fn make(&mut self, setting: Setting<'_>, caller: Caller, op: &NamespaceOp) -> Made {
+    fn make(&mut self, setting: Setting<'_>, caller: Caller, op: &NamespaceOp) -> Forecast {
         match op {
             NamespaceOp::Create {
                 parent,
@@ -544,7 +544,7 @@ impl Held {
         }
     }
 
-    /// The inode of a name. `None` does not mean that there is none: see [`Held::find`].
+    /// The inode of a name. `None` does not mean that there is none: see [`HoldTable::find`].
     fn entry(&self, (parent, name): Place<'_>) -> Option<InodeId> {
         self.names.get(&parent)?.get(name).copied()
     }

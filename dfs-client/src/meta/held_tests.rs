@@ -13,17 +13,14 @@ use dfs_common::wire::namespace::{
     Attributes, Caller, FileKind, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead, NewKey, RenameMode,
     SetAttributes, SetTime, StatFs, WrappedKey, WriteCommit, XattrMode,
 };
-use dfs_common::{
-    ClusterId, CutEpoch, CutKind, Error, Incarnation, InodeId, SequenceNumber, SessionId, StorageId, StoreId,
-    Timestamp, ValidName, VolumeId,
-};
-use dfs_namespace::command::{ClusterEvent, Command, CommandKind, Outcome as Done};
+use dfs_common::{CutEpoch, CutKind, Error, InodeId, SequenceNumber, SessionId, Timestamp, ValidName, VolumeId};
+use dfs_namespace::Obstacle;
+use dfs_namespace::command::{Command, CommandKind, Outcome as Done};
 use dfs_namespace::state::State;
 use dfs_namespace::store::MemoryStore;
-use dfs_namespace::{NameHash, Obstacle};
 use proptest::prelude::*;
 
-use super::held::{Foreseen, Held, Outcome, Setting};
+use super::held::{Foreseen, HoldTable, Outcome, Setting};
 use super::opens::OpenSet;
 use world::World;
 

@@ -9,7 +9,7 @@ use dfs_common::planted::{self, Bug};
 use dfs_common::wire::lease::{Grant, LEASE_MS};
 use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceOp, NamespaceRead};
 use dfs_common::{InodeId, Result};
-use dfs_lease::{Changed, NamespaceCache, Sequence, Stamp, WriteLeases};
+use dfs_lease::{ChangeOutcome, NamespaceCache, Sequence, Stamp, WriteLeases};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -17,7 +17,7 @@ use super::name_cache::NameCache;
 
 /// A run of leases begins.
 #[derive(Debug, Default)]
-pub(super) struct Joining {
+pub(super) struct RunStart {
     /// The files whose write lease this mount has asked to keep, since it has buffered writes.
     pub(super) wanted: Option<Vec<InodeId>>,
 }
@@ -27,7 +27,7 @@ pub(super) struct Inner {
     pub(super) cache: NamespaceCache,
 
     pub(super) writes: WriteLeases,
-    pub(super) joining: Option<Joining>,
+    pub(super) joining: Option<RunStart>,
 }
 
 /// See the module.
@@ -101,7 +101,7 @@ impl Leases {
         &self,
         asked: Stamp,
         op: &NamespaceOp,
-        answer: Option<Changed<'_>>,
+        answer: Option<ChangeOutcome<'_>>,
         is_held: impl Fn(InodeId) -> bool,
     ) {
         self.inner.lock().cache.changed(asked, op, answer, is_held);

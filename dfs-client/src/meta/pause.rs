@@ -12,7 +12,7 @@ use dfs_common::wire::lease::Recalls;
 use dfs_common::wire::meta::MetaRequest;
 use dfs_common::wire::namespace::{SetAttributes, SetTime};
 use dfs_common::wire::snapshots::{PAUSE_MAX_MS, PauseId, Paused};
-use dfs_common::{ErrorCode, InodeId, Result, SessionId};
+use dfs_common::{InodeId, Result, SessionId};
 use tokio::sync::RwLockReadGuard;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -28,11 +28,7 @@ enum ReadOnly {
     Standby,
 }
 
-impl dfs_common::Reason for ReadOnly {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::ReadOnly
-    }
-}
+dfs_common::error_code!(ReadOnly => ReadOnly);
 
 impl Session {
     /// Waits for the end of a pause, and keeps the next from being reported until the result is

@@ -1,6 +1,6 @@
 //! Why the metadata group does not do what this mount asks for.
 
-use dfs_common::{ErrorCode, InodeId, SessionId};
+use dfs_common::{InodeId, SessionId};
 
 use super::opens::MAX_OPEN_INODES;
 
@@ -43,21 +43,10 @@ pub(super) enum Reason {
     NotTaken,
 }
 
-impl dfs_common::Reason for Reason {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::Silent { .. } | Self::Expired { .. } | Self::SessionOver | Self::MadeBefore => {
-                ErrorCode::SessionExpired
-            }
-            Self::Closing => ErrorCode::Cancelled,
-            Self::Withheld | Self::HoldOver(_) | Self::AlreadyWanted => ErrorCode::HoldLost,
-            Self::TooManyOpen(_) => ErrorCode::Overloaded,
-            Self::NotRenewed(_)
-            | Self::NoLeases
-            | Self::LeaseKept(_)
-            | Self::TooManyUnanswered
-            | Self::Blocked(_)
-            | Self::NotTaken => ErrorCode::Timeout,
-        }
-    }
-}
+dfs_common::error_code!(Reason {
+    Silent | Expired | SessionOver | MadeBefore => SessionExpired,
+    Closing => Cancelled,
+    Withheld | HoldOver | AlreadyWanted => HoldLost,
+    TooManyOpen => Overloaded,
+    NotRenewed | NoLeases | LeaseKept | TooManyUnanswered | Blocked | NotTaken => Timeout,
+});

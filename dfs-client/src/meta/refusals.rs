@@ -29,7 +29,7 @@ const STOPPED_MS: u64 = 3_000;
 pub(crate) struct ReportedUpTo(u64);
 
 #[derive(Debug)]
-struct Refused {
+struct RefusalRecord {
     number: u64,
     /// The newest number that some handle has reported.
     reported: u64,
@@ -38,7 +38,7 @@ struct Refused {
     error: Error,
 }
 
-impl Refused {
+impl RefusalRecord {
     /// The starting point of a new handle, if this is the only refusal that concerns it.
     fn start(&self, now: u64) -> u64 {
         if self.reported < self.number {
@@ -53,9 +53,9 @@ impl Refused {
 #[derive(Debug, Default)]
 pub(crate) struct Refusals {
     count: u64,
-    inodes: BTreeMap<InodeId, Refused>,
+    inodes: BTreeMap<InodeId, RefusalRecord>,
     /// The newest of those that are no longer stored by inode.
-    whole_mount: Option<Refused>,
+    whole_mount: Option<RefusalRecord>,
     /// The newest number that a sync of the whole mount has reported.
     synced: u64,
     /// The newest number that a removal anywhere has met, and until when removals fail.
@@ -71,7 +71,7 @@ impl Refusals {
                 self.merge();
             }
             let before = self.inodes.get(&inode);
-            let refused = Refused {
+            let refused = RefusalRecord {
                 number,
                 reported: before.map_or(0, |before| before.reported),
                 stopped: before.map_or(0, |before| before.stopped),
@@ -91,7 +91,7 @@ impl Refusals {
             .into_values()
             .max_by_key(|refused| refused.number);
         if let Some(newest) = newest {
-            self.whole_mount = Some(Refused {
+            self.whole_mount = Some(RefusalRecord {
                 reported,
                 stopped,
                 ..newest
@@ -101,7 +101,7 @@ impl Refusals {
 
     /// The starting point of a handle that is opened now.
     pub(crate) fn open(&self, inode: InodeId) -> ReportedUpTo {
-        let of = |refused: Option<&Refused>| refused.map_or(self.count, |refused| refused.start(self.count));
+        let of = |refused: Option<&RefusalRecord>| refused.map_or(self.count, |refused| refused.start(self.count));
         ReportedUpTo(of(self.inodes.get(&inode)).min(of(self.whole_mount.as_ref())))
     }
 

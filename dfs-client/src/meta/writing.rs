@@ -14,7 +14,7 @@ use dfs_lease::RunHeard;
 use tokio::time::Instant;
 
 use super::buffers::Buffers;
-use super::leases::{Inner, Joining, Leases};
+use super::leases::{Inner, Leases, RunStart};
 use super::reason::Reason;
 use super::session::Session;
 use crate::leader::unexpected;
@@ -37,7 +37,7 @@ impl Inner {
             }
             RunHeard::Next => {
                 self.writes.pause();
-                self.joining = Some(Joining::default());
+                self.joining = Some(RunStart::default());
             }
             RunHeard::Former => {}
         }

@@ -21,13 +21,13 @@ pub(crate) struct Calm {
     pub(crate) change: u64,
 }
 
-pub(crate) struct Cached {
+pub(crate) struct ChunkCache {
     pub(crate) disk: Arc<DiskCache>,
     pub(crate) cluster: ClusterId,
     pub(crate) versions: Mutex<LruCache<ChunkId, (Calm, ChunkVersion)>>,
 }
 
-impl Cached {
+impl ChunkCache {
     pub(crate) fn new(disk: Arc<DiskCache>, cluster: ClusterId) -> Self {
         Self {
             disk,

@@ -16,7 +16,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 
 use super::cached::Calm;
-use super::read_ahead::Fetched;
+use super::read_ahead::SegmentReceiver;
 
 /// Bound on all segments. A full table takes no more: replacing segments would fetch a large file
 /// again and again.
@@ -39,7 +39,7 @@ pub(crate) type SegmentId = (InodeId, u64);
 
 struct Segment {
     calm: Calm,
-    data: Fetched,
+    data: SegmentReceiver,
     was_read: bool,
 }
 
@@ -49,13 +49,13 @@ struct Reads {
     count: u32,
 }
 
-pub(crate) struct Prefetched {
+pub(crate) struct PrefetchCache {
     segments: Mutex<HashMap<SegmentId, Segment>>,
     reads: Mutex<LruCache<SegmentId, Reads>>,
     room: Arc<Semaphore>,
 }
 
-impl Default for Prefetched {
+impl Default for PrefetchCache {
     fn default() -> Self {
         Self {
             segments: Mutex::default(),
@@ -65,7 +65,7 @@ impl Default for Prefetched {
     }
 }
 
-impl Prefetched {
+impl PrefetchCache {
     pub(crate) fn has(&self, id: SegmentId, calm: Calm) -> bool {
         self.segments
             .lock()
@@ -74,7 +74,7 @@ impl Prefetched {
     }
 
     /// The segment, which may still be on its way.
-    pub(crate) fn get(&self, id: SegmentId, calm: Calm) -> Option<Fetched> {
+    pub(crate) fn get(&self, id: SegmentId, calm: Calm) -> Option<SegmentReceiver> {
         let mut segments = self.segments.lock();
         let segment = segments.get_mut(&id)?;
         if segment.calm != calm {
@@ -144,13 +144,13 @@ mod tests {
         change: 1,
     };
 
-    fn add(table: &Arc<Prefetched>, id: SegmentId) {
+    fn add(table: &Arc<PrefetchCache>, id: SegmentId) {
         table.add((id, CALM), SEGMENT_SIZE_BYTES, async { Ok(Bytes::new()) });
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_full_table_takes_more_once_segments_are_unused() {
-        let table = Arc::<Prefetched>::default();
+        let table = Arc::<PrefetchCache>::default();
         let (ids, extra) = (0..COUNTED.get() as u64, (InodeId(8), 0));
         ids.for_each(|index| add(&table, (ID.0, index)));
         add(&table, extra);
@@ -166,7 +166,7 @@ mod tests {
 
     #[tokio::test]
     async fn only_dense_reads_of_an_unchanged_file_are_worth_a_segment() {
-        let table = Prefetched::default();
+        let table = PrefetchCache::default();
         assert!(!(0..100).any(|own_changes| table.is_dense_after_read(ID, Calm { own_changes, ..CALM })));
         let mut sparse = (0..100_000).map(|read| (InodeId(8), read % (2 * COUNTED.get() as u64)));
         assert!(!sparse.any(|id| table.is_dense_after_read(id, CALM)));

@@ -12,10 +12,10 @@ use tokio::time::Instant;
 /// Greatest age of read-ahead. It bounds how stale a read can be while another mount writes.
 pub(crate) const SEGMENT_AGE: Duration = Duration::from_secs(1);
 
-pub(crate) type Fetched = watch::Receiver<Option<Result<Bytes>>>;
+pub(crate) type SegmentReceiver = watch::Receiver<Option<Result<Bytes>>>;
 
 pub(crate) struct Segment {
-    pub(crate) data: Fetched,
+    pub(crate) data: SegmentReceiver,
     pub(crate) at: Instant,
     /// Its share of the mount's budget.
     pub(crate) _room: OwnedSemaphorePermit,
@@ -38,7 +38,7 @@ impl Ahead {
 
 /// Waits for the bytes of a segment. `None` if fetching them failed; the caller then reads from the
 /// chain.
-pub(crate) async fn fetched(mut data: Fetched, deadline: Instant) -> Option<Bytes> {
+pub(crate) async fn fetched(mut data: SegmentReceiver, deadline: Instant) -> Option<Bytes> {
     let ready = tokio::time::timeout_at(deadline, data.wait_for(Option::is_some))
         .await
         .ok()?

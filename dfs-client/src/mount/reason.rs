@@ -1,8 +1,6 @@
 //! Why a call on a file fails.
 
-use dfs_common::{
-    BlockIndex, ChainId, ChainTableId, ChunkIndex, ErrorCode, FileHandleId, InodeId, RoutingVersion, SessionId,
-};
+use dfs_common::{BlockIndex, ChainId, ChainTableId, ChunkIndex, FileHandleId, InodeId, RoutingVersion, SessionId};
 use tokio::task::JoinError;
 
 #[derive(Debug, thiserror::Error)]
@@ -134,37 +132,23 @@ pub(crate) enum Reason {
     TaskDied { whose: &'static str, error: JoinError },
 }
 
-impl dfs_common::Reason for Reason {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::NoHandle(_) | Self::NotForReading(_) | Self::NotForWriting(_) => ErrorCode::BadHandle,
-            Self::IsDirectory(_) => ErrorCode::IsDirectory,
-            Self::NotRegular(_) | Self::NoRange | Self::OpenOptions => ErrorCode::InvalidArgument,
-            Self::NoRights(_) | Self::NotInThisMode(_) => ErrorCode::AccessDenied,
-            Self::ProgramRuns(_) => ErrorCode::TextBusy,
-            Self::NoSpace { .. } => ErrorCode::NoSpace,
-            Self::BeyondLayout { .. } | Self::TooLong { .. } => ErrorCode::FileTooBig,
-            Self::OpenedBefore { .. } => ErrorCode::SessionExpired,
-            Self::PlaceUnknown(_) => ErrorCode::HoldLost,
-            Self::Closing => ErrorCode::Cancelled,
-            Self::Truncating(_) | Self::WrittenBeyondEnd { .. } => ErrorCode::StaleCut,
-            Self::LengthChanges(_)
-            | Self::CutWhileRead(_)
-            | Self::TruncateEndless(_)
-            | Self::PunchOvertaken(_)
-            | Self::RewriteOvertaken(_)
-            | Self::TimedOut(_) => ErrorCode::Timeout,
-            Self::WritesOvertaken(_)
-            | Self::LostInCuts { .. }
-            | Self::LostAroundHole { .. }
-            | Self::LostBeforeCut { .. }
-            | Self::LostAndOverwritten { .. }
-            | Self::LostAndNotKept { .. }
-            | Self::ReadThenLost { .. } => ErrorCode::UnsyncedLost,
-            Self::NoChainTable { .. } => ErrorCode::TooFewReplicas,
-            Self::ChangeMismatch(_) | Self::AttributesMismatch => ErrorCode::BadMessage,
-            Self::Garbled => ErrorCode::Corrupt,
-            Self::TaskDied { .. } => ErrorCode::Internal,
-        }
-    }
-}
+dfs_common::error_code!(Reason {
+    NoHandle | NotForReading | NotForWriting => BadHandle,
+    IsDirectory => IsDirectory,
+    NotRegular | NoRange | OpenOptions => InvalidArgument,
+    NoRights | NotInThisMode => AccessDenied,
+    ProgramRuns => TextBusy,
+    NoSpace => NoSpace,
+    BeyondLayout | TooLong => FileTooBig,
+    OpenedBefore => SessionExpired,
+    PlaceUnknown => HoldLost,
+    Closing => Cancelled,
+    Truncating | WrittenBeyondEnd => StaleCut,
+    LengthChanges | CutWhileRead | TruncateEndless | PunchOvertaken | RewriteOvertaken | TimedOut => Timeout,
+    WritesOvertaken | LostInCuts | LostAroundHole | LostBeforeCut | LostAndOverwritten | LostAndNotKept
+    | ReadThenLost => UnsyncedLost,
+    NoChainTable => TooFewReplicas,
+    ChangeMismatch | AttributesMismatch => BadMessage,
+    Garbled => Corrupt,
+    TaskDied => Internal,
+});

@@ -1,11 +1,11 @@
 //! End-to-end tests of conflicts through the client, against a cluster in memory: both versions can
 //! be read, and each choice does what it promises.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use crate::fake::{CHUNK_SIZE, Cluster, Gate};
+use crate::harness::filter::{CHUNK_SIZE, Gate};
+use crate::harness::served::ServedCluster;
 use bytes::Bytes;
 use dfs_client::conflicts::{Choice, Version};
 use dfs_client::{Client, IfExists, OpenMode, SyncScope};
@@ -23,13 +23,11 @@ const BLOCKS: [(BlockIndex, u32); 2] = [(BlockIndex(4), 2), (BlockIndex(9), 1)];
 const END: usize = CHUNK_SIZE as usize + 9 * BLOCK;
 
 struct Setup {
-    cluster: Cluster,
-    root: Arc<PathBuf>,
+    cluster: ServedCluster,
     client: Client,
     inode: InodeId,
     current: Vec<u8>,
     other: Vec<u8>,
-    _directory: tempfile::TempDir,
 }
 
 fn name(text: &str) -> ValidName {
@@ -57,10 +55,8 @@ async fn whole(client: &Client, inode: InodeId) -> Vec<u8> {
 
 /// A file with 100 bytes in its last block. The other version has 7 there.
 async fn setup(policy: ConflictPolicy) -> Setup {
-    let directory = tempfile::tempdir().unwrap();
-    let root = Arc::new(directory.path().join("root.key"));
-    let mut cluster = Cluster::start().await;
-    let client = cluster.client(&root).await;
+    let mut cluster = ServedCluster::start().await;
+    let client = cluster.client().await;
     let (attributes, handle) = client
         .create(ROOT, InodeId::ROOT, &name("report"), 0o4640, IfExists::Fail)
         .await
@@ -103,28 +99,33 @@ async fn setup(policy: ConflictPolicy) -> Setup {
         state: ConflictState::Open,
     };
     {
-        let mut world = cluster.world.lock();
-        world.keep_aside(&conflict);
+        let Divergence {
+            chain, chunk, blocks, ..
+        } = &conflict.divergence;
+        cluster.put_chunk(
+            *chain,
+            ChunkId::new(ID.keeper(), chunk.index),
+            cluster.chunk(*chunk).part(blocks),
+        );
+        let mut filter = cluster.filter.lock();
         let path = Some(b"/report".to_vec());
-        world.conflicts.insert((inode, ID), ConflictEntry { conflict, path });
+        filter.conflicts.insert((inode, ID), ConflictEntry { conflict, path });
     }
     client.write(handle, 0, Bytes::from(current.clone())).await.unwrap();
     client.fsync(handle, SyncScope::All).await.unwrap();
     client.release(handle).unwrap();
     Setup {
         cluster,
-        root,
         client,
         inode,
         current,
         other,
-        _directory: directory,
     }
 }
 
 impl Setup {
     fn entry(&self) -> ConflictEntry {
-        self.cluster.world.lock().conflicts[&(self.inode, ID)].clone()
+        self.cluster.filter.lock().conflicts[&(self.inode, ID)].clone()
     }
 
     fn how(&self) -> Option<Resolution> {
@@ -181,13 +182,13 @@ async fn the_other_version_takes_its_place() {
     assert_eq!(bytes, 2 * BLOCK + 7, "as they were written");
     setup.resolve(Choice::Other).await.unwrap();
     assert_eq!(setup.how(), Some(Resolution::Other));
-    let elsewhere = setup.cluster.client(&setup.root).await;
+    let elsewhere = setup.cluster.client().await;
     assert!(whole(&elsewhere, setup.inode).await == setup.other);
 }
 
 /// Another mount appends to the file and closes it.
 async fn append(setup: &mut Setup, bytes: &[u8]) {
-    let elsewhere = setup.cluster.client(&setup.root).await;
+    let elsewhere = setup.cluster.client().await;
     let mode = OpenMode {
         write: true,
         append: true,
@@ -204,7 +205,7 @@ async fn append(setup: &mut Setup, bytes: &[u8]) {
 /// read the file and before it changes the file.
 async fn resolve_with_an_append(setup: &mut Setup, bytes: &[u8]) -> Result<Option<Vec<u8>>> {
     let gate = Arc::new(Gate::default());
-    setup.cluster.world.lock().next_conflicts = Some(Arc::clone(&gate));
+    setup.cluster.filter.lock().next_conflicts = Some(Arc::clone(&gate));
     let resolving = tokio::spawn({
         let (client, entry) = (setup.client.clone(), setup.entry());
         async move { client.resolve(&entry, Choice::Other, "a test").await }
@@ -220,7 +221,7 @@ async fn what_is_appended_meanwhile_is_not_cut_where_the_other_version_decides_t
     for size in [50, 20_000] {
         let mut setup = setup(ConflictPolicy::Application).await;
         let resolved = resolve_with_an_append(&mut setup, &vec![b'a'; size]).await;
-        let elsewhere = setup.cluster.client(&setup.root).await;
+        let elsewhere = setup.cluster.client().await;
         let found = whole(&elsewhere, setup.inode).await;
         let expected = [&setup.current[..], &vec![b'a'; size]].concat();
         assert!(
@@ -244,10 +245,10 @@ async fn what_is_appended_meanwhile_stays_where_the_other_version_ends_nothing()
     let mut setup = setup(ConflictPolicy::Application).await;
     let mut entry = setup.entry();
     entry.conflict.divergence.blocks = vec![BLOCKS[0]];
-    setup.cluster.world.lock().conflicts.insert((setup.inode, ID), entry);
+    setup.cluster.filter.lock().conflicts.insert((setup.inode, ID), entry);
     resolve_with_an_append(&mut setup, &[b'a'; 5_000]).await.unwrap();
     assert_eq!(setup.how(), Some(Resolution::Other));
-    let elsewhere = setup.cluster.client(&setup.root).await;
+    let elsewhere = setup.cluster.client().await;
     let found = whole(&elsewhere, setup.inode).await;
     let expected = [&setup.other[..END], &setup.current[END..], &[b'a'; 5_000]].concat();
     assert!(found == expected, "{} bytes found", found.len());
@@ -269,7 +270,7 @@ async fn what_is_appended_while_a_programs_result_is_put_in_place_is_not_cut() {
     program.shutdown().await.unwrap();
     drop(program);
     let merged = merging.await.unwrap();
-    let elsewhere = setup.cluster.client(&setup.root).await;
+    let elsewhere = setup.cluster.client().await;
     let found = whole(&elsewhere, setup.inode).await;
     let expected = [&setup.current[..], &[b'a'; 5_000]].concat();
     assert!(found == expected, "{} bytes found", found.len());
@@ -292,7 +293,7 @@ async fn both_are_kept() {
 async fn what_its_maker_made_before_it_died_stays() {
     let setup = setup(ConflictPolicy::KeepBoth).await;
     let keeper = ChunkId::new(ID.keeper(), ChunkIndex(1));
-    let kept = setup.cluster.world.lock().chunks[&keeper].clone();
+    let kept = setup.cluster.chunk(keeper);
     setup.resolve(Choice::Both).await.unwrap();
     let made = setup.sibling().await;
 
@@ -300,9 +301,9 @@ async fn what_its_maker_made_before_it_died_stays() {
     let mut entry = setup.entry();
     entry.conflict.state = ConflictState::Open;
     {
-        let mut world = setup.cluster.world.lock();
-        world.conflicts.insert((setup.inode, ID), entry.clone());
-        world.chunks.insert(keeper, kept);
+        let mut filter = setup.cluster.filter.lock();
+        filter.conflicts.insert((setup.inode, ID), entry.clone());
+        setup.cluster.put_chunk(entry.conflict.divergence.chain, keeper, kept);
     }
     setup.resolve(Choice::Both).await.unwrap();
     assert_eq!(setup.how(), Some(Resolution::Both));
@@ -373,7 +374,7 @@ async fn without_its_file_a_conflict_is_over() {
     let mut entry = setup.entry();
     setup
         .cluster
-        .world
+        .filter
         .lock()
         .lies
         .insert(setup.inode, Err(ErrorCode::StaleInode.into()));
@@ -392,12 +393,9 @@ async fn without_its_file_a_conflict_is_over() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_other_version_of_which_nothing_is_left_is_not_kept_without_a_word() {
     let setup = setup(ConflictPolicy::KeepBoth).await;
-    setup
-        .cluster
-        .world
-        .lock()
-        .chunks
-        .retain(|chunk, _| chunk.data != ID.keeper());
+    for chain in setup.cluster.servers.inner().chains.values_mut() {
+        chain.chunks.retain(|chunk, _| chunk.data != ID.keeper());
+    }
     let error = setup.resolve(Choice::Both).await.unwrap_err();
     assert!(error.detail.contains("--keep current"), "{error}");
     assert_eq!(setup.how(), None);
@@ -407,7 +405,7 @@ async fn an_other_version_of_which_nothing_is_left_is_not_kept_without_a_word() 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_mount_keeps_both_by_itself() {
     let mut setup = setup(ConflictPolicy::KeepBoth).await;
-    let mut options = setup.cluster.options(&setup.root);
+    let mut options = setup.cluster.options();
     options.keeps_both = true;
     let mount = Client::connect(options).await.unwrap();
     let found = async {

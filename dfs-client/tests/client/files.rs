@@ -1,12 +1,12 @@
 //! End-to-end tests of files through the client, over the real network, against a cluster in
 //! memory.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::fake::{CHUNK_SIZE, Cluster};
+use crate::harness::filter::CHUNK_SIZE;
 use crate::harness::group::ADMIN;
+use crate::harness::served::ServedCluster;
 use bytes::Bytes;
 use dfs_client::{Client, IfExists, OpenMode, SyncScope};
 use dfs_common::wire::meta::{MetaResponse, Update};
@@ -27,23 +27,18 @@ const READ: OpenMode = OpenMode {
 };
 
 struct Setup {
-    cluster: Cluster,
-    root: Arc<PathBuf>,
-    _directory: tempfile::TempDir,
+    cluster: ServedCluster,
 }
 
 async fn setup() -> Setup {
-    let directory = tempfile::tempdir().unwrap();
     Setup {
-        cluster: Cluster::start().await,
-        root: Arc::new(directory.path().join("root.key")),
-        _directory: directory,
+        cluster: ServedCluster::start().await,
     }
 }
 
 impl Setup {
     async fn client(&mut self) -> Client {
-        self.cluster.client(&self.root).await
+        self.cluster.client().await
     }
 }
 
@@ -137,7 +132,7 @@ async fn random_operations_match_an_array() {
                         "seed {seed} step {step}: another mount differs"
                     );
                 }
-                _ if dice.roll(3) == 0 => setup.cluster.bump_epochs(),
+                _ if dice.roll(3) == 0 => setup.cluster.bump_epochs().await,
                 _ => {
                     let attributes = client.attributes(inode).await.unwrap();
                     assert_eq!(attributes.length_bytes, oracle.len() as u64);
@@ -154,7 +149,7 @@ async fn random_operations_match_an_array() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_mounts_write_different_bytes_of_one_block() {
     let mut setup = setup().await;
-    setup.cluster.world.lock().refuses_write_leases = true;
+    setup.cluster.filter.lock().refuses_write_leases = true;
     let (a, b) = (setup.client().await, setup.client().await);
     let (inode, ha) = create(&a, "shared").await;
     a.write(ha, 0, Bytes::from(vec![0; 4096])).await.unwrap();
@@ -194,7 +189,7 @@ async fn a_late_write_error_is_reported_at_fsync_and_close_of_every_handle() {
     let client = setup.client().await;
     let (inode, first) = create(&client, "doomed").await;
     let (_, second, _) = client.open(inode, OpenMode { write: true, ..READ }).await.unwrap();
-    setup.cluster.world.lock().refuse = Some(Error::new(ErrorCode::NoSpace, "the disk is full"));
+    setup.cluster.filter.lock().refuse = Some(Error::new(ErrorCode::NoSpace, "the disk is full"));
     client.write(first, 0, Bytes::from(vec![1; 100])).await.unwrap();
     let error = client.fsync(first, SyncScope::All).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::NoSpace, "{error}");
@@ -206,7 +201,7 @@ async fn a_late_write_error_is_reported_at_fsync_and_close_of_every_handle() {
     let error = client.fsync(second, SyncScope::All).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::NoSpace, "{error}");
     client.fsync(second, SyncScope::All).await.unwrap();
-    setup.cluster.world.lock().refuse = None;
+    setup.cluster.filter.lock().refuse = None;
     assert_eq!(client.attributes(inode).await.unwrap().length_bytes, 0);
     client.write(first, 0, Bytes::from_static(b"again")).await.unwrap();
     client.flush(first).await.unwrap();
@@ -218,7 +213,7 @@ async fn a_lost_answer_is_asked_for_again_under_the_same_name() {
     let mut setup = setup().await;
     let client = setup.client().await;
     let (inode, handle) = create(&client, "once").await;
-    setup.cluster.world.lock().lose_answers = 3;
+    setup.cluster.filter.lock().lose_answers = 3;
     client.write(handle, 0, Bytes::from(vec![7; 10_000])).await.unwrap();
     client.fsync(handle, SyncScope::All).await.unwrap();
     assert_eq!(setup.cluster.counts().repeats, 3);
@@ -275,7 +270,7 @@ async fn a_dead_head_costs_no_timeout_once_routing_says_so() {
     client.write(handle, 0, Bytes::from(vec![3; 200_000])).await.unwrap();
     client.flush(handle).await.unwrap();
     let dead = dfs_common::StorageId(1);
-    setup.cluster.world.lock().dead.insert(dead);
+    setup.cluster.filter.lock().dead.insert(dead);
     client.write(handle, 0, Bytes::from(vec![4; 200_000])).await.unwrap();
     let flush = {
         let client = client.clone();
@@ -283,17 +278,7 @@ async fn a_dead_head_costs_no_timeout_once_routing_says_so() {
     };
     tokio::time::sleep(Duration::from_millis(300)).await;
     let started = Instant::now();
-    setup.cluster.routing.send_modify(|table| {
-        table.version = table.version.next();
-        for chain in table.chains.values_mut() {
-            chain.epoch = chain.epoch.next();
-            for member in &mut chain.members {
-                if member.node == dead {
-                    member.state = dfs_common::MemberState::Offline;
-                }
-            }
-        }
-    });
+    setup.cluster.servers.note_down(&[dead]);
     flush.await.unwrap().unwrap();
     assert!(
         started.elapsed() < Duration::from_millis(500),
@@ -306,13 +291,13 @@ async fn a_dead_head_costs_no_timeout_once_routing_says_so() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn below_quorum_writes_wait_and_then_fail_with_a_reason() {
     let mut setup = setup().await;
-    let mut options = setup.cluster.options(&setup.root);
+    let mut options = setup.cluster.options();
     options.deadline = Duration::from_millis(1500);
     let client = Client::connect(options).await.unwrap();
     let (inode, handle) = create(&client, "waiting").await;
     client.write(handle, 0, Bytes::from_static(b"old")).await.unwrap();
     client.flush(handle).await.unwrap();
-    setup.cluster.keep_serving(1);
+    setup.cluster.servers.note_down(&[StorageId(2), StorageId(3)]);
     client.write(handle, 0, Bytes::from_static(b"new")).await.unwrap();
     let started = Instant::now();
     let error = client.fsync(handle, SyncScope::All).await.unwrap_err();
@@ -328,7 +313,9 @@ async fn below_quorum_writes_wait_and_then_fail_with_a_reason() {
         tokio::spawn(async move { client.flush(handle).await })
     };
     tokio::time::sleep(Duration::from_millis(200)).await;
-    setup.cluster.keep_serving(3);
+    for node in [2, 3] {
+        setup.cluster.servers.note_up(StorageId(node));
+    }
     let _ = flush.await.unwrap();
     assert_eq!(whole(&client, inode).await, b"new");
 }
@@ -364,7 +351,7 @@ async fn an_expired_session_ends_its_handles_and_a_new_one_goes_on() {
     let (inode, handle) = create(&client, "outlived").await;
     client.write(handle, 0, Bytes::from_static(b"kept")).await.unwrap();
     client.flush(handle).await.unwrap();
-    let service = &setup.cluster.service;
+    let service = &setup.cluster.servers.service;
     let evict = Update::EvictSession(service.state().sessions().unwrap()[0].session).once();
     let answer = service.answer(ADMIN, evict, Duration::from_secs(5)).await;
     assert_eq!(answer, MetaResponse::Administered);
@@ -438,7 +425,7 @@ async fn opens_are_reported_and_the_kernel_keeps_only_what_nobody_else_changed()
     a.write(handle, 0, Bytes::from_static(b"abc")).await.unwrap();
     a.flush(handle).await.unwrap();
     tokio::time::sleep(Duration::from_millis(1300)).await;
-    let reported = |cluster: &Cluster| cluster.world.lock().opened.values().any(|set| set.contains(&inode));
+    let reported = |cluster: &ServedCluster| cluster.filter.lock().opened.values().any(|set| set.contains(&inode));
     assert!(reported(&setup.cluster));
     a.release(handle).unwrap();
     let (_, handle, keep) = a.open(inode, READ).await.unwrap();
@@ -586,7 +573,7 @@ async fn a_read_does_not_take_what_was_fetched_before_the_file_was_opened_anew()
     let (a, writer, b, reader, inode) = read_ahead_to_the_middle(&mut setup).await;
     tokio::time::sleep(Duration::from_millis(1_100)).await;
     let before = setup.cluster.counts().reads;
-    setup.cluster.world.lock().hold_reads = true;
+    setup.cluster.filter.lock().hold_reads = true;
     let waiting = tokio::spawn({
         let b = b.clone();
         async move { b.read(reader, 4 * MIB as u64, 65_536).await.unwrap() }
@@ -598,7 +585,7 @@ async fn a_read_does_not_take_what_was_fetched_before_the_file_was_opened_anew()
     overwrite(&a, writer, 2).await;
     let (_, second, keep) = b.open(inode, READ).await.unwrap();
     assert!(!keep && !waiting.is_finished());
-    setup.cluster.world.lock().hold_reads = false;
+    setup.cluster.filter.lock().hold_reads = false;
     let bytes = waiting.await.unwrap();
     assert!(bytes == vec![2; 65_536], "{} at {}", bytes[0], 4 * MIB);
     b.release(second).unwrap();
@@ -645,13 +632,13 @@ async fn the_kernel_keeps_nothing_because_of_an_open_that_it_may_not_have_seen()
 async fn a_write_that_outlives_its_handle_is_told_and_takes_no_room_with_it() {
     const ROOM: usize = 128 << 10;
     let mut setup = setup().await;
-    let mut options = setup.cluster.options(&setup.root);
+    let mut options = setup.cluster.options();
     (options.file_dirty_bytes, options.dirty_bytes) = (ROOM, ROOM);
     options.deadline = Duration::from_secs(20);
     let client = Arc::new(Client::connect(options).await.unwrap());
     for round in 0..2_u64 {
         let (inode, handle) = create(&client, &format!("file-{round}")).await;
-        setup.cluster.world.lock().dead.extend((1..=3).map(StorageId));
+        setup.cluster.filter.lock().dead.extend((1..=3).map(StorageId));
         client.write(handle, 0, vec![1; ROOM].into()).await.unwrap();
         let writer = Arc::clone(&client);
         let waits = tokio::spawn(async move { writer.write(handle, ROOM as u64, vec![2; 40_000].into()).await });
@@ -659,7 +646,7 @@ async fn a_write_that_outlives_its_handle_is_told_and_takes_no_room_with_it() {
         assert!(!waits.is_finished());
         client.release(handle).unwrap();
         tokio::time::sleep(Duration::from_millis(60 * round)).await;
-        setup.cluster.world.lock().dead.clear();
+        setup.cluster.filter.lock().dead.clear();
         assert_eq!(waits.await.unwrap().unwrap(), 40_000);
         let other = setup.client().await;
         let expected = [vec![1; ROOM], vec![2; 40_000]].concat();
@@ -699,12 +686,12 @@ async fn keys_that_a_metadata_server_swaps_are_refused() {
     // The writer has both ciphers in its cache; the other client has none.
     for client in [writer, setup.client().await] {
         for lie in &lies {
-            setup.cluster.world.lock().lies.insert(truth.inode, Ok(lie.clone()));
+            setup.cluster.filter.lock().lies.insert(truth.inode, Ok(lie.clone()));
             let refused = client.open(truth.inode, READ).await.unwrap_err();
             assert_eq!(refused.code, ErrorCode::Corrupt, "{refused}");
             assert!(refused.detail.contains("was not made for data"), "{refused}");
         }
-        setup.cluster.world.lock().lies.clear();
+        setup.cluster.filter.lock().lies.clear();
         assert_eq!(whole(&client, truth.inode).await, b"secret");
     }
 }
@@ -721,15 +708,16 @@ async fn a_create_is_repeated_only_if_the_volume_of_its_directory_was_unknown() 
     let change = VolumeChange::Limits(VolumeLimits::default());
     setup
         .cluster
+        .servers
         .service
         .submit(CommandKind::ChangeVolume { directory, change })
         .unwrap();
     let informed = setup.client().await;
     informed.lookup(InodeId::ROOT, &name("volume")).await.unwrap();
     for (client, text, requests) in [(&client, "a", 2), (&client, "b", 1), (&informed, "c", 1)] {
-        let before = setup.cluster.world.lock().counts.changes;
+        let before = setup.cluster.filter.lock().counts.changes;
         let made = client.create(ROOT, directory, &name(text), 0o644, IfExists::Fail).await;
         assert_eq!(made.unwrap().0.volume, VolumeId::FIRST);
-        assert_eq!(setup.cluster.world.lock().counts.changes - before, requests, "{text}");
+        assert_eq!(setup.cluster.filter.lock().counts.changes - before, requests, "{text}");
     }
 }

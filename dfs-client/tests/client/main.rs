@@ -9,7 +9,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 
 mod conflicts;
-mod fake;
+
 mod files;
 mod harness;
 mod holds;

@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::{Child, Command, Stdio};
 
 use anyhow::Context;
 use rustix::fs::OFlags;
@@ -15,6 +15,14 @@ use crate::failure::{Code, Failure, Outcome};
 use crate::files;
 
 const READY: &str = "ready";
+
+/// A command that runs this program as a daemon. Its stdout is the pipe for [`wait_ready`].
+pub fn command(arguments: &[&str]) -> std::io::Result<Command> {
+    let mut command = Command::new(std::env::current_exe()?);
+    command.args(arguments).current_dir("/");
+    command.stdin(Stdio::null()).stdout(Stdio::piped());
+    Ok(command)
+}
 
 /// The log file of a daemon, and where its new lines begin.
 #[derive(Debug)]
@@ -51,10 +59,11 @@ impl Log {
         })
     }
 
-    /// Makes the command, which runs this program, log to this file. Its stderr goes there too,
-    /// with panics and the reason for a failed start.
-    pub fn attach<'a>(&self, command: &'a mut Command) -> anyhow::Result<&'a mut Command> {
-        Ok(command.arg("--log-file").arg(&self.path).stderr(self.file.try_clone()?))
+    /// Starts the command, which runs this program, with this file as its log. Its stderr goes
+    /// there too, with panics and the reason for a failed start. `what` names it in an error.
+    pub fn spawn(&self, command: &mut Command, what: &str) -> anyhow::Result<Child> {
+        command.arg("--log-file").arg(&self.path).stderr(self.file.try_clone()?);
+        command.spawn().with_context(|| format!("cannot start {what}"))
     }
 
     pub fn path(&self) -> &Path {

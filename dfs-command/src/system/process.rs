@@ -12,6 +12,8 @@ use rustix::fs::Mode;
 use rustix::process::{Pid, Signal};
 use serde::{Deserialize, Serialize};
 
+use crate::files;
+
 /// Identifies a process unambiguously: pids are reused, but not with the same start time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Process {
@@ -71,9 +73,10 @@ pub fn leave_session() {
     let _ = rustix::process::setsid();
 }
 
-/// The name of the process's command, for people.
-pub(crate) fn name_of(pid: u32) -> String {
-    fs::read_to_string(format!("/proc/{pid}/comm")).map_or_else(|_| "?".into(), |name| name.trim().to_owned())
+/// A process with the name of its command, for people.
+fn describe(pid: u32) -> String {
+    let name = fs::read_to_string(format!("/proc/{pid}/comm"));
+    format!("pid {pid} ({})", name.as_deref().map_or("?", str::trim))
 }
 
 /// The real user id of a process.
@@ -84,22 +87,14 @@ pub fn user_of(pid: u32) -> Option<u32> {
 }
 
 pub fn every_pid() -> impl Iterator<Item = u32> {
-    fs::read_dir("/proc")
-        .into_iter()
-        .flatten()
-        .flatten()
-        .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+    files::entries(Path::new("/proc")).filter_map(|path| path.file_name()?.to_str()?.parse().ok())
 }
 
 /// The targets of a process's open files, working directory and program. Does not access the
 /// targets themselves.
 fn links_of(pid: u32) -> Vec<PathBuf> {
     let base = PathBuf::from(format!("/proc/{pid}"));
-    let open = fs::read_dir(base.join("fd"))
-        .into_iter()
-        .flatten()
-        .flatten()
-        .map(|entry| entry.path());
+    let open = files::entries(&base.join("fd"));
     let fixed = ["cwd", "root", "exe"].map(|name| base.join(name));
     open.chain(fixed).filter_map(|link| fs::read_link(link).ok()).collect()
 }
@@ -107,10 +102,7 @@ fn links_of(pid: u32) -> Vec<PathBuf> {
 /// The processes that have something open under a directory: `pid 12 (bash)`.
 pub fn users_of(directory: &Path) -> Vec<String> {
     let uses = |&pid: &u32| links_of(pid).iter().any(|target| target.starts_with(directory));
-    every_pid()
-        .filter(uses)
-        .map(|pid| format!("pid {pid} ({})", name_of(pid)))
-        .collect()
+    every_pid().filter(uses).map(describe).collect()
 }
 
 /// The process that serves the mount on this path: the newest one that was told to, and that has
@@ -160,9 +152,7 @@ pub fn owner_of_udp_port(port: u16) -> Option<String> {
         .filter_map(|table| fs::read_to_string(table).ok())
         .find_map(|table| inode_of_port(&table, port))?;
     let socket = PathBuf::from(format!("socket:[{inode}]"));
-    every_pid()
-        .find(|&pid| links_of(pid).contains(&socket))
-        .map(|pid| format!("pid {pid} ({})", name_of(pid)))
+    every_pid().find(|&pid| links_of(pid).contains(&socket)).map(describe)
 }
 
 /// Each line has `sl local_address rem_address st queues tr retrnsmt uid timeout inode ...`

@@ -22,7 +22,7 @@ pub fn cancel_on_signal(token: CancellationToken) -> Outcome<CancellationToken> 
             _ = interrupt.recv() => {}
         }
         tracing::info!("asked to stop");
-        note_stop();
+        IS_STOPPING.store(true, Ordering::Release);
         cancel.cancel();
     });
     Ok(token)
@@ -30,7 +30,3 @@ pub fn cancel_on_signal(token: CancellationToken) -> Outcome<CancellationToken> 
 
 /// The server is already stopping, so a panic must not restart it.
 pub static IS_STOPPING: AtomicBool = AtomicBool::new(false);
-
-pub(crate) fn note_stop() {
-    IS_STOPPING.store(true, Ordering::Release);
-}

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::access::{ACCESS_TEXT_MAX_BYTES, AccessList, Permissions, Reason, Rights};
-use crate::error::{self, Error, ErrorCode};
+use crate::error::Error;
 use crate::id::InodeId;
 
 /// A change of the access list that governs an inode.
@@ -28,11 +28,7 @@ enum Invalid {
     Inode,
 }
 
-impl error::Reason for Invalid {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::InvalidArgument
-    }
-}
+crate::error::error_code!(Invalid => InvalidArgument);
 
 impl SetAccess {
     /// The change that setting the attribute [`ACCESS_ATTRIBUTE`](crate::access::ACCESS_ATTRIBUTE)

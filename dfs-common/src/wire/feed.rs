@@ -1,12 +1,12 @@
 //! The feed of changes: what happened to files, as derived from the audit trail.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::str::FromStr;
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
-use crate::error::{Error, ErrorCode, Reason};
+use crate::error::Error;
 use crate::id::InodeId;
 use crate::time::Timestamp;
 
@@ -16,7 +16,7 @@ pub const FEEDS_MAX: usize = 64;
 const NAME_MAX_BYTES: usize = 64;
 
 /// The name of a feed. It is also valid as part of a NATS subject or stream name.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, Display)]
 #[serde(try_from = "String")]
 pub struct FeedName(String);
 
@@ -24,11 +24,7 @@ pub struct FeedName(String);
 #[error("the name of a feed has 1 to {NAME_MAX_BYTES} letters, digits, - and _")]
 struct BadName;
 
-impl Reason for BadName {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::InvalidArgument
-    }
-}
+crate::error::error_code!(BadName => InvalidArgument);
 
 impl TryFrom<String> for FeedName {
     type Error = Error;
@@ -50,12 +46,6 @@ impl FromStr for FeedName {
 
     fn from_str(text: &str) -> Result<Self, Error> {
         text.to_owned().try_into()
-    }
-}
-
-impl fmt::Display for FeedName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(&self.0)
     }
 }
 

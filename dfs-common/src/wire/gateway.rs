@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use crate::{Permissions, PrincipalName, Timestamp, TokenId, User, UserId};
@@ -37,19 +38,12 @@ pub struct GatewayToken {
     pub seconds: Option<u32>,
 }
 
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, derive_more::Debug)]
 pub enum Credential {
+    #[debug("S3Key({_0})")]
     S3Key(TokenId),
+    #[debug("Bearer(..)")]
     Bearer(String),
-}
-
-impl std::fmt::Debug for Credential {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::S3Key(id) => write!(f, "S3Key({id})"),
-            Self::Bearer(_) => f.write_str("Bearer(..)"),
-        }
-    }
 }
 
 /// Whose a credential is.
@@ -66,13 +60,12 @@ pub struct Identity {
 }
 
 /// How many requests a user may make, over all gateways.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Display)]
 pub enum Rate {
     /// After a pause, `burst` requests may come at once.
-    Limited {
-        per_second: u32,
-        burst: u32,
-    },
+    #[display("{per_second} a second, burst {burst}")]
+    Limited { per_second: u32, burst: u32 },
+    #[display("unlimited")]
     Unlimited,
 }
 
@@ -94,30 +87,14 @@ impl Default for Rate {
     }
 }
 
-impl std::fmt::Display for Rate {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Limited { per_second, burst } => write!(f, "{per_second} a second, burst {burst}"),
-            Self::Unlimited => f.write_str("unlimited"),
-        }
-    }
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, Display)]
 pub enum Limited {
+    #[display("default")]
     Everybody,
+    #[display("role {_0}")]
     Role(PrincipalName),
+    #[display("user {_0}")]
     User(PrincipalName),
-}
-
-impl std::fmt::Display for Limited {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Everybody => f.write_str("default"),
-            Self::Role(name) => write!(f, "role {name}"),
-            Self::User(name) => write!(f, "user {name}"),
-        }
-    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,7 +1,6 @@
 //! Values that several messages of the key service contain.
 
-use std::fmt;
-
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 /// An X25519 key, to which an [`Envelope`] is sealed.
@@ -16,22 +15,15 @@ pub struct Envelope {
 }
 
 /// What protects the master key on one key server.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema, Display)]
 #[serde(rename_all = "lowercase")]
 pub enum WrapperKind {
+    #[display("file")]
     File,
+    #[display("pkcs11")]
     Pkcs11,
+    #[display("openbao")]
     OpenBao,
-}
-
-impl fmt::Display for WrapperKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::File => "file",
-            Self::Pkcs11 => "pkcs11",
-            Self::OpenBao => "openbao",
-        })
-    }
 }
 
 /// An entry of a group's log. A log that ends at a later one has it too, if it was committed.
@@ -54,12 +46,7 @@ impl LogMark {
 pub struct MemberKey(pub [u8; 32]);
 
 /// A text that no log may show.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, derive_more::Debug)]
 #[serde(transparent)]
+#[debug("Confidential(..)")]
 pub struct Confidential(pub String);
-
-impl fmt::Debug for Confidential {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Confidential(..)")
-    }
-}

@@ -2,10 +2,10 @@
 //! (docs/internals/access.md).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::net::SocketAddr;
 use std::ops::Range;
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use super::backup::{BackupLock, BackupPlan, BackupRecord, KnownBackups};
@@ -31,17 +31,12 @@ pub const FILE_KEYS_MAX: usize = 128;
 pub const KEK_VERSIONS_MAX: usize = 2_048;
 
 /// Names a master key. Each destruction of keys begins a new generation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, Display)]
+#[display("{generation}-{:032x}", u128::from_be_bytes(self.fingerprint))]
 pub struct MasterId {
     pub generation: u64,
     /// A hash of the key. Two leaders may each have made a key of one generation.
     pub fingerprint: [u8; 16],
-}
-
-impl fmt::Display for MasterId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{:032x}", self.generation, u128::from_be_bytes(self.fingerprint))
-    }
 }
 
 /// A master key, and the custodians for whom each key server keeps a copy of it.

@@ -242,6 +242,8 @@ pub enum MetaRequest {
         chunk: ChunkId,
         known: crate::CutEpoch,
     },
+    /// Hosts and administrators.
+    Removals,
 }
 
 /// Programs that a session runs from one file: since the start with this number, or until the end
@@ -371,6 +373,7 @@ pub enum MetaResponse {
     Gateway(super::gateway::GatewayAnswer),
     Upgrade(super::upgrade::UpgradeStatus),
     Uncut(crate::Uncut),
+    Removals(Vec<super::removal::Removal>),
 }
 
 impl MetaResponse {

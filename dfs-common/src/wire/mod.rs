@@ -39,6 +39,7 @@ pub mod observe;
 mod once;
 pub mod read_digest;
 mod reads;
+pub mod removal;
 pub mod routing;
 pub mod snapshots;
 mod status;
@@ -119,14 +120,9 @@ pub struct Introduction {
 
 /// Authenticates a watching caller to a process, and the process to the caller. Each caller has its
 /// own key, valid for as long as the process lives.
-#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize, derive_more::Debug)]
+#[debug("WatchKey(..)")]
 pub struct WatchKey(pub [u8; 32]);
-
-impl fmt::Debug for WatchKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("WatchKey(..)")
-    }
-}
 
 /// Kind of traffic. Each lane has its own connection, so that a heartbeat never waits behind a
 /// megabyte of data.

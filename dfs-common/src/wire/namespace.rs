@@ -285,33 +285,9 @@ impl NamespaceOp {
 
     /// Directories whose entries the operation changes. None if it changes only an inode.
     pub fn parents(&self) -> impl Iterator<Item = InodeId> {
-        let (first, second) = match *self {
-            Self::Create { parent, .. }
-            | Self::Mkdir { parent, .. }
-            | Self::Mknod { parent, .. }
-            | Self::Symlink { parent, .. }
-            | Self::Link { parent, .. }
-            | Self::Restore { parent, .. }
-            | Self::Unlink { parent, .. }
-            | Self::Rmdir { parent, .. } => (Some(parent), None),
-            Self::Rename { parent, new_parent, .. } => (Some(parent), (new_parent != parent).then_some(new_parent)),
-            Self::CreateUnnamed { .. }
-            | Self::SetAttributes { .. }
-            | Self::BeginCut { .. }
-            | Self::SetLength { .. }
-            | Self::CommitWrite { .. }
-            | Self::SetXattr { .. }
-            | Self::RemoveXattr { .. }
-            | Self::SetPolicy { .. }
-            | Self::SetAccess { .. }
-            | Self::Share { .. }
-            | Self::Lock { .. }
-            | Self::Unlock { .. }
-            | Self::ReturnLocks { .. }
-            | Self::Atomic(_)
-            | Self::ReturnHolds { .. } => (None, None),
-        };
-        first.into_iter().chain(second)
+        let mut parents = self.names().map(|(parent, _)| parent);
+        let (first, second) = (parents.next(), parents.next());
+        first.into_iter().chain(second.filter(|_| second != first))
     }
 
     /// The inode that it changes, if the request names it.

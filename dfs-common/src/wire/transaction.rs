@@ -1,5 +1,6 @@
 //! Transactions: what one commits, and the locks that it may take before.
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use super::attributes::{InodeVersion, NewMode, SetAttributes};
@@ -108,16 +109,11 @@ pub enum Content {
     Named(Vec<ValidName>),
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, Display)]
+#[display("{session}.{number}")]
 pub struct TransactionId {
     pub session: SessionId,
     pub number: u64,
-}
-
-impl std::fmt::Display for TransactionId {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}.{}", self.session, self.number)
-    }
 }
 
 /// What a transaction locks: a name, which need not exist, or with `None` the directory itself.

@@ -114,6 +114,8 @@ pub enum Update {
     Convert,
     /// Administrators.
     Finalize(super::upgrade::Finalize),
+    /// Hosts and administrators.
+    Removal(InodeId, super::removal::RemovalAction),
 }
 
 /// Asks for an allowance: by how much the files of one owner in a volume may grow before the

@@ -4,12 +4,13 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dfs_bft::{Block, Decision, Head, Record, Resumed, WINDOW};
+use dfs_bft::{Block, Decision, Head, Record, SavedState, WINDOW};
 use dfs_common::{MetaId, codec};
 use openraft::{CommittedLeaderId, EntryPayload};
 
 use crate::error::{ConsensusError, LogError};
-use crate::log::{Log, LogOptions};
+use crate::log::Log;
+use crate::machine::read_position;
 use crate::options::RaftOptions;
 use crate::snapshot::Snapshots;
 use crate::state_machine::StateMachine;
@@ -109,21 +110,9 @@ impl Journal {
     pub(super) fn open(
         options: &RaftOptions,
         machine: &dyn StateMachine,
-    ) -> Result<(Self, Arc<Snapshots>, Resumed), ConsensusError> {
-        let (sealer, room) = (|| Arc::clone(&options.sealer), || Arc::clone(&options.room));
-        let snapshots = Arc::new(Snapshots::open(
-            options.directory.join("snapshots"),
-            options.cluster,
-            sealer(),
-            room(),
-        )?);
-        let log = Log::open(&LogOptions {
-            directory: options.directory.join("log"),
-            cluster: options.cluster,
-            sealer: sealer(),
-            segment_size_bytes: options.segment_size_bytes,
-            room: room(),
-        })?;
+    ) -> Result<(Self, Arc<Snapshots>, SavedState), ConsensusError> {
+        let snapshots = Arc::new(options.open_snapshots()?);
+        let log = options.open_log()?;
         let next_index = log.state().1.map_or(0, |id| id.index + 1);
         let mut this = Self {
             log,
@@ -144,9 +133,9 @@ impl Journal {
         Ok((this, snapshots, resumed))
     }
 
-    fn scan(&mut self, base: Head) -> Result<Resumed, ConsensusError> {
+    fn scan(&mut self, base: Head) -> Result<SavedState, ConsensusError> {
         let purged = self.log.state().0;
-        let mut resumed = Resumed {
+        let mut resumed = SavedState {
             base,
             decisions: Vec::new(),
             steps: Vec::new(),
@@ -184,12 +173,7 @@ impl Journal {
     }
 
     fn restore(&self, machine: &dyn StateMachine, snapshots: &Snapshots, snapshot: Head) -> Result<(), ConsensusError> {
-        let position = machine.position().map_err(ConsensusError::Machine)?;
-        let position: Option<Position> = position
-            .map(|bytes| codec::decode(&bytes))
-            .transpose()
-            .map_err(ConsensusError::StateUnreadable)?;
-        let mut applied = position.and_then(|it| it.applied).map_or(0, |id| id.index);
+        let mut applied = read_position(machine)?.applied.map_or(0, |id| id.index);
         if applied >= self.next_height() {
             let log = format!("decisions up to {}", self.next_height() - 1);
             return Err(ConsensusError::StateAhead {

@@ -16,12 +16,12 @@ fn in_context(cluster: ClusterId, message: &[u8]) -> Vec<u8> {
 
 /// A metadata server's certificate.
 #[derive(Debug)]
-struct Certified {
+struct ServerKey {
     verifier: Verifier,
     certificate: Vec<u8>,
 }
 
-impl Certified {
+impl ServerKey {
     fn new(authority: &[u8], certificate: Vec<u8>) -> Option<Self> {
         let verifier = Verifier::new(authority, &certificate).ok()?;
         (verifier.identity.name.role == Role::Meta).then_some(Self { verifier, certificate })
@@ -37,7 +37,7 @@ impl Certified {
 }
 
 /// It only verifies.
-impl Keys for Certified {
+impl Keys for ServerKey {
     fn sign(&self, _: &[u8]) -> Signature {
         Signature([[0; 32]; 2])
     }
@@ -68,7 +68,7 @@ impl Conviction {
     /// Checks a proof with nothing but the certificate of the cluster's authority, in DER.
     pub fn check(authority: &[u8], proof: &[u8]) -> Option<Self> {
         let (evidence, certificate): (Evidence, Vec<u8>) = codec::decode(proof).ok()?;
-        let signer = Certified::new(authority, certificate).filter(|signer| evidence.holds(signer))?;
+        let signer = ServerKey::new(authority, certificate).filter(|signer| evidence.holds(signer))?;
         let first = evidence.0[0].what;
         Some(Self {
             server: signer.server(),
@@ -95,7 +95,7 @@ pub(super) struct Keyring {
     signer: Signer,
     authority: Vec<u8>,
     /// The highest issue of each server. A replaced machine signs nothing that counts.
-    members: RwLock<BTreeMap<MetaId, Certified>>,
+    members: RwLock<BTreeMap<MetaId, ServerKey>>,
     bans: RwLock<BTreeMap<MetaId, Ban>>,
 }
 
@@ -114,7 +114,7 @@ impl Keyring {
 
     /// Takes a certificate from anybody: the authority has signed it.
     pub(super) fn learn(&self, certificate: Vec<u8>) {
-        let Some(new) = Certified::new(&self.authority, certificate) else {
+        let Some(new) = ServerKey::new(&self.authority, certificate) else {
             return;
         };
         let mut members = self.members.write();

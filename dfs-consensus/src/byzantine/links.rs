@@ -64,13 +64,8 @@ impl Links {
                 stop.clone()
                     .run_until_cancelled_owned(keep_sending(Arc::clone(transport), to, queued)),
             );
-            (
-                to,
-                Link {
-                    queue,
-                    catching_up: Arc::new(Semaphore::new(1)),
-                },
-            )
+            let catching_up = Arc::new(Semaphore::new(1));
+            (to, Link { queue, catching_up })
         };
         Self {
             transport: Arc::clone(transport),

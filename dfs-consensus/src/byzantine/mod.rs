@@ -37,7 +37,7 @@ use self::links::{KIND_GREETING, KIND_MESSAGES, KIND_SNAPSHOT_READ, Links};
 use self::task::Task;
 use self::transfer::Transfer;
 use crate::engine::{Consensus, ConsensusStatus, Endorser, Leadership};
-use crate::error::{ConsensusError, Refusal};
+use crate::error::{ConsensusError, Refusal, stopped};
 use crate::network::Transport;
 use crate::options::RaftOptions;
 use crate::room::RoomLeft;
@@ -48,16 +48,14 @@ const EVENTS_MAX: usize = 8_192;
 /// Messages of one server that may wait, so that its flood leaves room for the others.
 const OF_ONE_MAX: usize = 64;
 
-fn stopped(cause: impl Into<dfs_common::Cause>) -> ConsensusError {
-    ConsensusError::Stopped(cause.into())
-}
-
 /// Applies every decision in the journal.
 pub(crate) fn replay(options: &RaftOptions, machine: &dyn StateMachine) -> Result<(), ConsensusError> {
     Journal::open(options, machine).map(|(journal, ..)| journal.log.close())
 }
 
 /// The engine of Byzantine mode.
+#[derive(derive_more::Debug)]
+#[debug("ByzantineConsensus({})", options.me)]
 pub struct ByzantineConsensus {
     options: Arc<RaftOptions>,
     keyring: Arc<Keyring>,
@@ -68,12 +66,6 @@ pub struct ByzantineConsensus {
     leadership: watch::Receiver<Leadership>,
     progress: watch::Receiver<Progress>,
     stop: CancellationToken,
-}
-
-impl std::fmt::Debug for ByzantineConsensus {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "ByzantineConsensus({})", self.options.me)
-    }
 }
 
 impl ByzantineConsensus {
@@ -87,10 +79,8 @@ impl ByzantineConsensus {
         Box::pin(async move {
             let members = <[MetaId; MEMBERS]>::try_from(options.members.iter().copied().collect::<Vec<_>>());
             let members = members.map_err(|_| stopped("Byzantine mode needs exactly four metadata servers"))?;
-            let (options, keyring) = (
-                Arc::new(options),
-                Arc::new(Keyring::new(&credentials).map_err(stopped)?),
-            );
+            let options = Arc::new(options);
+            let keyring = Arc::new(Keyring::new(&credentials).map_err(stopped)?);
             let opening = (Arc::clone(&options), Arc::clone(&machine));
             let opened = dfs_tasks::spawn_blocking(move || Journal::open(&opening.0, &*opening.1));
             let (journal, snapshots, resumed) = opened.await.map_err(stopped)??;
@@ -142,13 +132,6 @@ impl ByzantineConsensus {
         })
     }
 
-    fn submit(&self, event: Event) -> Result<(), ConsensusError> {
-        self.events.try_send(event).map_err(|error| match error {
-            mpsc::error::TrySendError::Full(_) => ConsensusError::Overloaded,
-            mpsc::error::TrySendError::Closed(_) => stopped("it was shut down"),
-        })
-    }
-
     /// Whether messages of this kind belong to this engine, and not to Raft.
     #[must_use]
     pub const fn sends(kind: u8) -> bool {
@@ -169,7 +152,7 @@ impl Endorser for ByzantineConsensus {
         }
         let timed = CONSENSUS.begin_within(ConsensusStep::Propose, deadline);
         let (reply, outcome) = Reply::within(deadline);
-        self.submit(Event::Endorse(
+        self.events.try_send(Event::Endorse(
             command.into(),
             reply,
             patience + 2 * self.greetings.round_trip(),
@@ -230,7 +213,8 @@ impl Consensus for ByzantineConsensus {
         match kind {
             KIND_MESSAGES => {
                 let messages: Vec<Message> = codec::decode(body)?;
-                self.submit(Event::Messages(from, messages, place))?;
+                let event = Event::Messages(from, messages, place);
+                self.events.try_send(event).map_err(ConsensusError::from)?;
                 Ok(Vec::new())
             }
             KIND_GREETING => {

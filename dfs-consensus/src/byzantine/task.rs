@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use dfs_bft::{Block, Effect, Group, Head, Member, Now, Record, Replica, Resumed};
+use dfs_bft::{Block, Effect, Group, Head, Member, Now, Record, Replica, SavedState};
 use dfs_common::wire::byzantine::QUORUM;
 use dfs_net::{BootInstant, CancellationToken, wall_clock};
 use dfs_tasks::inline::blocking;
@@ -66,7 +66,7 @@ fn now(options: &RaftOptions, started: Instant, round_trip: Duration) -> Now {
 impl Task {
     pub(super) fn new(
         (options, keyring, greetings, transfer): (Arc<RaftOptions>, Arc<Keyring>, Arc<Greetings>, Arc<Transfer>),
-        (group, resumed): (Group, Resumed),
+        (group, resumed): (Group, SavedState),
         (journal, links): (Journal, Links),
         (leadership, progress): (watch::Sender<Leadership>, watch::Sender<Progress>),
     ) -> Self {
@@ -248,7 +248,7 @@ impl Task {
             "the applied state is replaced by a snapshot of the others"
         );
         let until = until.max(base.height);
-        let resumed = Resumed {
+        let resumed = SavedState {
             base,
             decisions: Vec::new(),
             steps: Vec::new(),

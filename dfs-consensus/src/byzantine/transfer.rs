@@ -20,7 +20,7 @@ use super::links::KIND_SNAPSHOT_READ;
 use super::stopped;
 use crate::error::{ConsensusError, LogError};
 use crate::network::Transport;
-use crate::snapshot::{Exported, Snapshots};
+use crate::snapshot::{Export, Snapshots};
 use crate::state_machine::{MachineError, RowSink, StateMachine};
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
@@ -28,9 +28,9 @@ const PART_BYTES: u64 = 512 << 10;
 const PART_DEADLINE: Duration = Duration::from_secs(5);
 
 /// An export that says when it has fixed its position.
-struct Announced<'a>(&'a dyn StateMachine, Mutex<Option<oneshot::Sender<()>>>);
+struct SignallingExport<'a>(&'a dyn StateMachine, Mutex<Option<oneshot::Sender<()>>>);
 
-impl Exported for Announced<'_> {
+impl Export for SignallingExport<'_> {
     fn export(&self, sink: &mut RowSink<'_>) -> Result<Vec<u8>, MachineError> {
         let mut begun = self.1.lock().take();
         StateMachine::export(self.0, &mut |key, value| {
@@ -98,7 +98,7 @@ impl Transfer {
         dfs_tasks::spawn_blocking(move || {
             let built = this
                 .snapshots
-                .build(&Announced(&*this.machine, Mutex::new(Some(begun))));
+                .build(&SignallingExport(&*this.machine, Mutex::new(Some(begun))));
             if let Err(error) = built.and_then(|_| Ok(this.offer_newest()?)) {
                 tracing::warn!(%error, "no snapshot is made, so the journal grows until the next one");
             }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use dfs_common::{Cause, ClusterId};
 use parking_lot::Mutex;
 
-use super::record::{Found, aad, decode_record};
+use super::record::{ReadResult, aad, decode_record};
 use super::replay::Location;
 use super::table::{Shared, Slot, size_of};
 use super::writer::{Done, Op};
@@ -153,10 +153,8 @@ impl Log {
     pub(crate) fn truncate(&self, since: LogId) -> Result<(), LogError> {
         {
             let mut index = self.shared.table.lock();
-            while index.slots.back().is_some_and(|slot| slot.id.index >= since.index) {
-                if let Some(slot) = index.slots.pop_back() {
-                    index.forget(&slot);
-                }
+            while let Some(slot) = index.slots.pop_back_if(|slot| slot.id.index >= since.index) {
+                index.forget(&slot);
             }
             index.next_index = index.next_index.min(since.index);
             index.cached_from = index.cached_from.min(index.next_index);
@@ -229,18 +227,14 @@ impl Log {
     }
 
     fn read_record(&self, id: LogId, location: Location, file: &File, path: &Path) -> Result<Entry, LogError> {
-        let rot = |detail: Cause| LogError::Rot {
-            path: path.to_path_buf(),
-            offset: location.offset,
-            detail,
-        };
+        let rot = |detail: Cause| LogError::rot(path, location.offset, detail);
         let mut bytes = vec![0; location.record_bytes];
         file.read_exact_at(&mut bytes, location.offset)
             .map_err(LogError::io("reading", path))?;
         let (header, body) = match decode_record(&bytes) {
-            Found::Record(header, body) => (header, body),
-            Found::Nothing => return Err(rot("zeros instead of a record".into())),
-            Found::Bad(what) => return Err(rot(what.into())),
+            ReadResult::Record(header, body) => (header, body),
+            ReadResult::Nothing => return Err(rot("zeros instead of a record".into())),
+            ReadResult::Bad(what) => return Err(rot(what.into())),
         };
         if header.log_id() != id {
             return Err(rot(format!("entry {} instead of {id}", header.log_id()).into()));
@@ -248,11 +242,7 @@ impl Log {
         let plain = self
             .sealer
             .open(&aad(self.cluster, &id), body)
-            .map_err(|source| LogError::Seal {
-                path: path.to_path_buf(),
-                offset: location.offset,
-                source: source.into(),
-            })?;
+            .map_err(|source| LogError::seal(path, location.offset, source))?;
         let payload = dfs_common::codec::decode(&plain).map_err(|error| rot(error.into()))?;
         Ok(Entry { log_id: id, payload })
     }

@@ -29,20 +29,14 @@ pub(crate) const ALIGNMENT_BYTES: usize = 8;
 /// Largest body: a sealed entry with the largest batch of commands and its framing.
 pub(crate) const MAX_BODY_BYTES: usize = 1 << 20;
 
-fn u32_at(bytes: &[u8], at: usize) -> u32 {
-    let mut raw = [0; 4];
-    if let Some(found) = bytes.get(at..at + 4) {
-        raw.copy_from_slice(found);
-    }
-    u32::from_le_bytes(raw)
+pub(crate) fn u32_at(bytes: &[u8], at: usize) -> u32 {
+    let raw = bytes.get(at..).and_then(<[u8]>::first_chunk);
+    raw.copied().map_or(0, u32::from_le_bytes)
 }
 
 fn u64_at(bytes: &[u8], at: usize) -> u64 {
-    let mut raw = [0; 8];
-    if let Some(found) = bytes.get(at..at + 8) {
-        raw.copy_from_slice(found);
-    }
-    u64::from_le_bytes(raw)
+    let raw = bytes.get(at..).and_then(<[u8]>::first_chunk);
+    raw.copied().map_or(0, u64::from_le_bytes)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -172,40 +166,40 @@ pub(crate) fn encode_record(header: RecordHeader, body: &[u8], out: &mut Vec<u8>
 
 /// What was found at the start of `bytes`, which extend to the end of the segment.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Found<'a> {
+pub(crate) enum ReadResult<'a> {
     Record(RecordHeader, &'a [u8]),
     /// Only zeros where a record would begin.
     Nothing,
     Bad(&'static str),
 }
 
-pub(crate) fn decode_record(bytes: &[u8]) -> Found<'_> {
+pub(crate) fn decode_record(bytes: &[u8]) -> ReadResult<'_> {
     let head = bytes.get(..RECORD_HEADER_BYTES).unwrap_or(bytes);
     if head.iter().all(|&byte| byte == 0) {
-        return Found::Nothing;
+        return ReadResult::Nothing;
     }
     if head.len() < RECORD_HEADER_BYTES {
-        return Found::Bad("a record header is cut off");
+        return ReadResult::Bad("a record header is cut off");
     }
     if head[..4] != RECORD_MAGIC {
-        return Found::Bad("no record magic");
+        return ReadResult::Bad("no record magic");
     }
     let body_bytes = u32_at(head, 12) as usize;
     if body_bytes > MAX_BODY_BYTES {
-        return Found::Bad("a record's length is over the limit");
+        return ReadResult::Bad("a record's length is over the limit");
     }
     let end = RECORD_HEADER_BYTES + body_bytes;
     let (Some(checked), Some(body)) = (bytes.get(8..end), bytes.get(RECORD_HEADER_BYTES..end)) else {
-        return Found::Bad("a record is cut off");
+        return ReadResult::Bad("a record is cut off");
     };
     if crc32c::crc32c(checked) != u32_at(head, 4) {
-        return Found::Bad("a record's checksum does not match");
+        return ReadResult::Bad("a record's checksum does not match");
     }
     let kind = match u32_at(head, 8) {
         1 => RecordKind::Entry,
         2 => RecordKind::Truncate,
         3 => RecordKind::Committed,
-        _ => return Found::Bad("a record of unknown kind"),
+        _ => return ReadResult::Bad("a record of unknown kind"),
     };
     let header = RecordHeader {
         kind,
@@ -215,7 +209,7 @@ pub(crate) fn decode_record(bytes: &[u8]) -> Found<'_> {
         node: u64_at(head, 32),
         synced: u64_at(head, 40),
     };
-    Found::Record(header, body)
+    ReadResult::Record(header, body)
 }
 
 #[cfg(test)]
@@ -264,7 +258,7 @@ mod tests {
             "44464c52404ab93c01000000050000002a000000000000000300000000000000\
              0200000000000000400000000000000068656c6c6f000000"
         );
-        assert_eq!(decode_record(&out), Found::Record(header, b"hello"));
+        assert_eq!(decode_record(&out), ReadResult::Record(header, b"hello"));
     }
 
     #[test]
@@ -275,7 +269,7 @@ mod tests {
         for bit in 0..(RECORD_HEADER_BYTES + 9) * 8 {
             let mut bad = out.clone();
             bad[bit / 8] ^= 1 << (bit % 8);
-            assert!(matches!(decode_record(&bad), Found::Bad(_)), "bit {bit}");
+            assert!(matches!(decode_record(&bad), ReadResult::Bad(_)), "bit {bit}");
         }
     }
 }

@@ -15,7 +15,7 @@ use super::handle::Log;
 use super::record::{SEGMENT_HEADER_BYTES, SEGMENT_VERSION, SegmentHeader};
 use super::replay::{Replay, SegmentPosition};
 use super::table::{Segment, Shared, Slot, Table};
-use super::writer::{Current, Op, Spares, Writer, create_segment, zero_file};
+use super::writer::{Op, OpenSegment, Spares, Writer, create_segment, zero_file};
 use crate::error::LogError;
 use crate::room::Room;
 use crate::small::SmallFile;
@@ -48,11 +48,8 @@ pub(super) fn list_segments(directory: &Path) -> Result<BTreeMap<u64, PathBuf>, 
                 removed => removed.map_err(LogError::io("removing", &path))?,
             }
         } else if let Some(sequence) = name.strip_prefix("log-").and_then(|rest| rest.strip_suffix(".seg")) {
-            let sequence = u64::from_str_radix(sequence, 16).map_err(|_| LogError::Rot {
-                path: path.clone(),
-                offset: 0,
-                detail: "the file has the name of a segment, but no valid number".into(),
-            })?;
+            let sequence = u64::from_str_radix(sequence, 16)
+                .map_err(|_| LogError::rot(&path, 0, "the file has the name of a segment, but no valid number"))?;
             found.insert(sequence, path);
         }
     }
@@ -65,26 +62,10 @@ pub(crate) fn has_segments(directory: &Path) -> Result<bool, LogError> {
 }
 
 fn read_header(path: &Path, bytes: &[u8], cluster: ClusterId, sequence: u64) -> Result<SegmentHeader, LogError> {
-    let rot = |offset, detail: &str| LogError::Rot {
-        path: path.to_path_buf(),
-        offset,
-        detail: detail.into(),
-    };
+    let rot = |offset, detail: &str| LogError::rot(path, offset, detail);
     let header = SegmentHeader::decode(bytes).map_err(|what| rot(0, what))?;
-    if header.version != SEGMENT_VERSION {
-        return Err(LogError::Version {
-            path: path.to_path_buf(),
-            found: header.version,
-            known: SEGMENT_VERSION,
-        });
-    }
-    if header.cluster != cluster {
-        return Err(LogError::ForeignCluster {
-            path: path.to_path_buf(),
-            found: header.cluster,
-            expected: cluster,
-        });
-    }
+    LogError::check_version(path, header.version, SEGMENT_VERSION)?;
+    LogError::check_cluster(path, header.cluster, cluster)?;
     if header.sequence != sequence {
         return Err(rot(32, "the header names another segment than the file's name"));
     }
@@ -92,13 +73,13 @@ fn read_header(path: &Path, bytes: &[u8], cluster: ClusterId, sequence: u64) -> 
 }
 
 /// What the segments hold.
-struct Recovered {
+struct LogContents {
     replay: Replay,
     segments: BTreeMap<u64, Segment>,
-    current: Current,
+    current: OpenSegment,
 }
 
-impl Recovered {
+impl LogContents {
     /// Reads all segments in order. Entries below `purged_next` may be missing.
     fn read(options: &LogOptions, files: &BTreeMap<u64, PathBuf>, purged_next: u64) -> Result<Self, LogError> {
         let mut replay = Replay::new(purged_next);
@@ -113,11 +94,9 @@ impl Recovered {
             } else {
                 SegmentPosition::Earlier
             };
-            let end = replay.segment(&header, &bytes, place).map_err(|damage| LogError::Rot {
-                path: path.clone(),
-                offset: damage.offset,
-                detail: damage.detail.into(),
-            })?;
+            let end = replay
+                .segment(&header, &bytes, place)
+                .map_err(|damage| LogError::rot(path, damage.offset, damage.detail))?;
             let file = File::options()
                 .read(true)
                 .write(true)
@@ -126,7 +105,7 @@ impl Recovered {
             let file = Arc::new(file);
             if place == SegmentPosition::Last {
                 let length = heal_tail(&options.room, &file, path, &bytes, end, options.segment_size_bytes)?;
-                current = Some(Current {
+                current = Some(OpenSegment {
                     file: file.clone(),
                     path: path.clone(),
                     sequence,
@@ -157,7 +136,7 @@ impl Recovered {
 }
 
 /// Creates the first segment of a new log.
-fn first_segment(options: &LogOptions, segments: &mut BTreeMap<u64, Segment>) -> Result<Current, LogError> {
+fn first_segment(options: &LogOptions, segments: &mut BTreeMap<u64, Segment>) -> Result<OpenSegment, LogError> {
     let header = SegmentHeader {
         version: SEGMENT_VERSION,
         cluster: options.cluster,
@@ -174,14 +153,7 @@ fn first_segment(options: &LogOptions, segments: &mut BTreeMap<u64, Segment>) ->
         &spare,
         options.segment_size_bytes,
     )?;
-    segments.insert(
-        1,
-        Segment {
-            file: current.file.clone(),
-            path: current.path.clone(),
-            begins_at: 0,
-        },
-    );
+    segments.insert(1, current.segment(0));
     Ok(current)
 }
 
@@ -195,13 +167,9 @@ impl Log {
         let purged_id = purged.get().copied();
         let files = list_segments(directory)?;
         if files.is_empty() && purged_id.is_some() {
-            return Err(LogError::Rot {
-                path: directory.clone(),
-                offset: 0,
-                detail: "every log segment is missing".into(),
-            });
+            return Err(LogError::rot(directory, 0, "every log segment is missing"));
         }
-        let recovered = Recovered::read(options, &files, purged_id.map_or(0, |id| id.index + 1))?;
+        let recovered = LogContents::read(options, &files, purged_id.map_or(0, |id| id.index + 1))?;
         let (current, committed) = (recovered.current, recovered.replay.committed);
         let next_index = recovered.replay.next_index.unwrap_or(0);
         let table = table(recovered.replay, recovered.segments, purged_id);

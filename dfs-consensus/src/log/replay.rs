@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 
 use super::record::{
-    ALIGNMENT_BYTES, Found, RECORD_MAGIC, RecordKind, SEGMENT_HEADER_BYTES, SegmentHeader, decode_record,
+    ALIGNMENT_BYTES, RECORD_MAGIC, ReadResult, RecordKind, SEGMENT_HEADER_BYTES, SegmentHeader, decode_record,
 };
 use crate::types::LogId;
 
@@ -73,10 +73,10 @@ impl Replay {
         let mut at = SEGMENT_HEADER_BYTES;
         let end = loop {
             match decode_record(bytes.get(at..).unwrap_or(&[])) {
-                Found::Record(record, _) if record.synced > at as u64 => {
+                ReadResult::Record(record, _) if record.synced > at as u64 => {
                     return Err(damage(at, "a record claims to have been on disk before it was written"));
                 }
-                Found::Record(record, _) => {
+                ReadResult::Record(record, _) => {
                     let location = Location {
                         sequence: header.sequence,
                         offset: at as u64,
@@ -86,8 +86,8 @@ impl Replay {
                         .map_err(|detail| damage(at, detail))?;
                     at += record.record_bytes();
                 }
-                Found::Bad(what) if place == SegmentPosition::Earlier => return Err(damage(at, what)),
-                Found::Nothing | Found::Bad(_) => break at,
+                ReadResult::Bad(what) if place == SegmentPosition::Earlier => return Err(damage(at, what)),
+                ReadResult::Nothing | ReadResult::Bad(_) => break at,
             }
         };
         if place == SegmentPosition::Last
@@ -182,7 +182,7 @@ fn later_record_that_relies_on(bytes: &[u8], end: usize) -> Option<usize> {
         .step_by(ALIGNMENT_BYTES)
         // Every start searches the unused rest of a segment, which has millions of places.
         .filter(|&at| bytes[at] == RECORD_MAGIC[0])
-        .find(|&at| matches!(decode_record(&bytes[at..]), Found::Record(record, _) if record.synced > end as u64))
+        .find(|&at| matches!(decode_record(&bytes[at..]), ReadResult::Record(record, _) if record.synced > end as u64))
 }
 
 #[cfg(test)]

@@ -168,10 +168,8 @@ impl Shared {
     /// Drops the entries up to `upto` and returns the files that hold no others.
     pub(super) fn purge(&self, upto: LogId, current: u64) -> Vec<PathBuf> {
         let mut index = self.table.lock();
-        while index.slots.front().is_some_and(|slot| slot.id.index <= upto.index) {
-            if let Some(slot) = index.slots.pop_front() {
-                index.forget(&slot);
-            }
+        while let Some(slot) = index.slots.pop_front_if(|slot| slot.id.index <= upto.index) {
+            index.forget(&slot);
         }
         index.next_index = index.next_index.max(upto.index + 1);
         index.purged = index.purged.max(Some(upto));

@@ -52,13 +52,20 @@ const MAX_BATCH_OPS: usize = 256;
 
 /// The segment that is being written.
 #[derive(Debug)]
-pub(crate) struct Current {
+pub(crate) struct OpenSegment {
     pub(crate) file: Arc<File>,
     pub(crate) path: PathBuf,
     pub(crate) sequence: u64,
     pub(crate) length: u64,
     /// Where the next record goes.
     pub(crate) end: u64,
+}
+
+impl OpenSegment {
+    pub(super) fn segment(&self, begins_at: u64) -> Segment {
+        let (file, path) = (Arc::clone(&self.file), self.path.clone());
+        Segment { file, path, begins_at }
+    }
 }
 
 pub(crate) struct Writer {
@@ -68,7 +75,7 @@ pub(crate) struct Writer {
     pub(crate) segment_size_bytes: u64,
     pub(crate) shared: Arc<Shared>,
     pub(crate) room: Arc<Room>,
-    pub(crate) current: Current,
+    pub(crate) current: OpenSegment,
     pub(crate) next_index: u64,
     /// Entries below this index were synced by an earlier write.
     pub(crate) synced_next: u64,
@@ -119,7 +126,7 @@ pub(crate) fn create_segment(
     header: SegmentHeader,
     spare: &Path,
     length: u64,
-) -> Result<Current, LogError> {
+) -> Result<OpenSegment, LogError> {
     let mut options = OpenOptions::new();
     options.read(true).write(true);
     let file = patiently(DiskCall::Name, || options.open(spare)).map_err(LogError::io("opening", spare))?;
@@ -129,7 +136,7 @@ pub(crate) fn create_segment(
     let rename = || room.patiently(DiskCall::Name, || std::fs::rename(spare, &path));
     patiently(DiskCall::Name, rename).map_err(LogError::io("naming", &path))?;
     sync_directory(directory)?;
-    Ok(Current {
+    Ok(OpenSegment {
         file: Arc::new(file),
         path,
         sequence: header.sequence,
@@ -223,14 +230,9 @@ impl Writer {
     fn gather(&mut self, entries: &[Entry], buffer: &mut Buffer) -> Result<(), LogError> {
         for entry in entries {
             let plain = dfs_common::codec::encode(&entry.payload).map_err(|_| LogError::TooBig(usize::MAX))?;
-            let body = self
-                .sealer
-                .seal(&aad(self.cluster, &entry.log_id), &plain)
-                .map_err(|source| LogError::Seal {
-                    path: self.current.path.clone(),
-                    offset: self.current.end + buffer.bytes.len() as u64,
-                    source: source.into(),
-                })?;
+            let offset = self.current.end + buffer.bytes.len() as u64;
+            let sealed = self.sealer.seal(&aad(self.cluster, &entry.log_id), &plain);
+            let body = sealed.map_err(|source| LogError::seal(&self.current.path, offset, source))?;
             if body.len() > super::record::MAX_BODY_BYTES {
                 return Err(LogError::TooBig(body.len()));
             }
@@ -286,11 +288,7 @@ impl Writer {
             }
         };
         self.current = create_segment(&self.room, &self.directory, header, &spare, length)?;
-        let segment = Segment {
-            file: self.current.file.clone(),
-            path: self.current.path.clone(),
-            begins_at: next_index,
-        };
+        let segment = self.current.segment(next_index);
         self.shared.add_segment(self.current.sequence, segment);
         if let Some(spares) = &self.spares {
             // The channel is full if a spare is already being made.
@@ -350,10 +348,7 @@ impl Writer {
             this.write(buffer)
         });
         for done in waiting.drain(..) {
-            done(match &result {
-                Ok(()) => Ok(()),
-                Err(error) => Err(LogError::Poisoned(error.clone().into())),
-            });
+            done(result.clone().map_err(|error| LogError::Poisoned(error.into())));
         }
     }
 

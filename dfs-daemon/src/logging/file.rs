@@ -82,22 +82,17 @@ impl RotatingFile {
     }
 
     fn rotate(&mut self) -> io::Result<()> {
-        let earlier = |number: u32| {
-            let mut name = self.path.clone().into_os_string();
-            name.push(format!(".{number}"));
-            PathBuf::from(name)
+        let earlier = |number: u32| match number {
+            0 => self.path.clone(),
+            _ => self.path.with_added_extension(number.to_string()),
         };
-        for number in (1..KEPT).rev() {
+        for number in (0..KEPT).rev() {
             match fs::rename(earlier(number), earlier(number + 1)) {
+                // The file may be missing: somebody removed it, or the last attempt did not create
+                // a new one.
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
                 _ => {}
             }
-        }
-        match fs::rename(&self.path, earlier(1)) {
-            // The file may be missing: somebody removed it, or the last attempt did not create a
-            // new one.
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            _ => {}
         }
         let file = File::options().create(true).append(true).open(&self.path)?;
         let _ = dfs_crypto::file::copy_access(&earlier(1), &file);

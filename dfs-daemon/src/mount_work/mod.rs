@@ -16,20 +16,19 @@ const ANNOUNCE_EVERY: Duration = Duration::from_secs(10);
 
 /// Lets a mount answer commands on its machine, and report to the leader, until `stop`.
 pub(crate) fn begin(client: Client, label: String, stop: &CancellationToken) {
-    let (first, second, third) = (stop.clone(), stop.clone(), stop.clone());
     let announcer = client.clone();
-    dfs_tasks::keep("announce", stop.clone(), move || {
-        let (stop, work) = (third.clone(), announce(announcer.clone()));
-        async move { stop.run_until_cancelled(work).await.unwrap_or_default() }
-    });
-    dfs_tasks::keep("observe", stop.clone(), move || {
-        let stop = first.clone();
-        async move {
-            stop.run_until_cancelled(mount_socket::serve()).await;
-        }
-    });
-    dfs_tasks::keep("report", stop.clone(), move || {
-        let (stop, work) = (second.clone(), reporter::run(client.clone(), label.clone()));
+    keep("announce", stop, move || announce(announcer.clone()));
+    keep("observe", stop, mount_socket::serve);
+    keep("report", stop, move || reporter::run(client.clone(), label.clone()));
+}
+
+fn keep<F>(name: &'static str, stop: &CancellationToken, work: impl Fn() -> F + Send + 'static)
+where
+    F: Future<Output = ()> + Send + 'static,
+{
+    let stop = stop.clone();
+    dfs_tasks::keep(name, stop.clone(), move || {
+        let (stop, work) = (stop.clone(), work());
         async move { stop.run_until_cancelled(work).await.unwrap_or_default() }
     });
 }

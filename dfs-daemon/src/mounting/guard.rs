@@ -7,11 +7,12 @@
 //! process, which learns of the death from the kernel and aborts the mount's connection.
 
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::sync::mpsc;
 use std::thread::{self, JoinHandle};
 
 use anyhow::Context;
+use dfs_command::system::daemon;
 use dfs_command::{Code, Outcome};
 use rustix::process::Signal;
 use tokio::signal::unix::{SignalKind, signal};
@@ -32,14 +33,8 @@ impl Guard {
         if !is_root && !dfs_fuse::Connection::of(mount_point).is_ok_and(|connection| connection.can_abort()) {
             return Ok(None);
         }
-        let mut command = Command::new(std::env::current_exe()?);
-        command
-            .arg("guard-mount")
-            .arg(mount_point)
-            .arg(std::process::id().to_string())
-            .current_dir("/")
-            .stdin(Stdio::null())
-            .stdout(Stdio::null());
+        let (mut command, pid) = (daemon::command(&["guard-mount"])?, std::process::id());
+        command.arg(mount_point).arg(pid.to_string()).stdout(Stdio::null());
         let (done, finished) = mpsc::sync_channel::<()>(1);
         // The kernel reports the death of the thread that started the child, so this one lives as
         // long as the mount.

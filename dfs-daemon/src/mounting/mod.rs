@@ -9,10 +9,9 @@ pub mod replacing;
 pub(crate) mod serving;
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
-use anyhow::Context;
 use dfs_command::client_options::client_credentials;
 use dfs_command::system::daemon::{self, Log};
 use dfs_command::system::process;
@@ -43,11 +42,8 @@ pub fn mount(arguments: &MountArgs, logs: &LogArgs, tracing: &TraceArgs) -> Outc
         Start::Rehearsal => std::path::absolute(&arguments.mount_point)?,
         Start::Resumed(handover, _) => handover.mount_point.clone(),
     };
-    if settings
-        .near
-        .cache
-        .as_ref()
-        .is_some_and(|cache| cache.starts_with(&settings.kernel.mount_point))
+    if let Some(cache) = &settings.near.cache
+        && cache.starts_with(&settings.kernel.mount_point)
     {
         return Err(Failure::usage(
             "the cache must be on a local disk, outside the mount point",
@@ -105,10 +101,7 @@ pub fn mount(arguments: &MountArgs, logs: &LogArgs, tracing: &TraceArgs) -> Outc
     }
     let default = default_log_file(&options.mount_point);
     let log = Log::open(logs.file.as_ref().unwrap_or(&default))?;
-    let mut child = log
-        .attach(&mut command)?
-        .spawn()
-        .context("cannot start the mount's process")?;
+    let mut child = log.spawn(&mut command, "the mount's process")?;
     daemon::wait_ready(&mut child, &log)?;
     Ok(Code::Ok)
 }
@@ -137,15 +130,8 @@ fn default_log_file(mount_point: &Path) -> PathBuf {
 
 /// A command that runs this program to serve a mount, in the foreground of its own session.
 pub fn foreground_command(cluster: &Path, mount_point: &Path) -> Outcome<Command> {
-    let mut command = Command::new(std::env::current_exe()?);
-    command
-        .args(["mount", "--foreground", "--own-session", "--cluster"])
-        .arg(cluster)
-        .arg(mount_point)
-        .env_remove("DFS_CLUSTER")
-        .current_dir("/")
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped());
+    let mut command = daemon::command(&["mount", "--foreground", "--own-session", "--cluster"])?;
+    command.arg(cluster).arg(mount_point).env_remove("DFS_CLUSTER");
     Ok(command)
 }
 

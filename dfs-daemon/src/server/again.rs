@@ -10,7 +10,7 @@
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use dfs_command::Failure;
 use dfs_command::system::signals::IS_STOPPING;
@@ -24,7 +24,7 @@ const ANOTHER: &str = "DFS_STARTED_ANOTHER";
 
 /// Tells the next program in this process why its store cannot be trusted. The failing disk may not
 /// have stored the reason.
-pub(crate) const CONDEMNED: &str = "DFS_CONDEMNED";
+const CONDEMNED: &str = "DFS_CONDEMNED";
 
 /// The panics of earlier programs in this process.
 const PANICS: &str = "DFS_PANICS";
@@ -43,9 +43,7 @@ const MAX_STARTS: usize = 3;
 const WITHIN_S: u64 = 3_600;
 
 fn now_s() -> u64 {
-    SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .map_or(0, |since| since.as_secs())
+    dfs_command::now().to_parts().0.cast_unsigned()
 }
 
 /// Those times in `text` that still count.
@@ -72,18 +70,16 @@ pub(crate) fn is_another() -> bool {
 
 /// Restarts this program for a reason that may recur any number of times. Returns only if that
 /// fails.
-pub(crate) fn start_uncounted(reason: &str, variable: Option<(&str, &str)>) -> Failure {
-    tracing::warn!(reason, "restarting");
-    execute(reason, &starts(), variable)
+pub(crate) fn start_uncounted(reason: &str, condemned: Option<&str>) -> Failure {
+    execute(reason, &starts(), condemned)
 }
 
-/// Restarts this program with one more environment variable, and counts the restart. Returns only
-/// if that fails.
-pub(crate) fn start(reason: &str, variable: Option<(&str, &str)>) -> Failure {
-    tracing::warn!(reason, "restarting");
+/// Restarts this program, and counts the restart. `condemned` tells the next one why its store
+/// cannot be trusted. Returns only if that fails.
+pub(crate) fn start(reason: &str, condemned: Option<&str>) -> Failure {
     let mut times = starts();
     times.push(now_s());
-    execute(reason, &times, variable)
+    execute(reason, &times, condemned)
 }
 
 /// From now on, this server restarts after any panic: the thread that panicked leaves its data half
@@ -94,8 +90,7 @@ pub(crate) fn after_panics() {
     }
     dfs_tasks::watch(|what| {
         if !IS_STOPPING.load(Ordering::Acquire) {
-            let condemned = condemned();
-            let failure = start_uncounted(what, condemned.as_deref().map(|reason| (CONDEMNED, reason)));
+            let failure = start_uncounted(what, condemned().as_deref());
             tracing::error!("{}", failure.line());
             std::process::abort();
         }
@@ -124,7 +119,8 @@ pub(crate) fn condemned() -> Option<String> {
     std::env::var(CONDEMNED).ok().filter(|_| !is_open)
 }
 
-fn execute(reason: &str, times: &[u64], variable: Option<(&str, &str)>) -> Failure {
+fn execute(reason: &str, times: &[u64], condemned: Option<&str>) -> Failure {
+    tracing::warn!(reason, "restarting");
     let times: Vec<String> = times.iter().map(u64::to_string).collect();
     let mut arguments = std::env::args_os();
     let name = arguments.next().unwrap_or_default();
@@ -138,8 +134,8 @@ fn execute(reason: &str, times: &[u64], variable: Option<(&str, &str)>) -> Failu
         .env(STARTS, times.join(","))
         .env(ANOTHER, "1")
         .env(PANICS, dfs_tasks::saved());
-    match variable {
-        Some((name, value)) => command.env(name, value),
+    match condemned {
+        Some(why) => command.env(CONDEMNED, why),
         None => command.env_remove(CONDEMNED),
     };
     let error = command.exec();

@@ -18,12 +18,12 @@ use dfs_consensus::room::Room;
 use dfs_crypto::certificate::Credentials;
 use dfs_keys::KeyServer;
 use dfs_meta::service::{MetaOptions, MetaServer};
-use dfs_storage::service::{Ended, StorageOptions, StorageServer};
+use dfs_metrics::{Reading, Readings};
+use dfs_storage::service::{StopReason, StorageOptions, StorageServer};
 use tokio_util::sync::CancellationToken;
 
 use crate::args::{ServeArgs, TraceArgs};
-use crate::server::again::{self, CONDEMNED};
-use crate::server::{disks, lateness, metrics, swap};
+use crate::server::{again, disks, lateness, metrics, swap};
 
 pub fn any(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
     match config::node_of(&config::read(&arguments.config)?)?.node_name()?.role {
@@ -34,32 +34,23 @@ pub fn any(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
 }
 
 pub fn meta(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
-    let protection = swap::protect();
-    let loaded = prepare(arguments, tracing, Role::Meta)?;
-    let node = config::node_of(&loaded)?;
-    let ended_for_good = CancellationToken::new();
+    let launch = Launch::prepare(arguments, tracing, Role::Meta)?;
+    let (config, node) = (&launch.loaded.config, config::node_of(&launch.loaded)?);
     let options = MetaOptions {
-        config: loaded.config.clone(),
-        credentials: loaded.config.credentials.clone(),
+        config: config.clone(),
+        credentials: config.credentials.clone(),
         data: node.data.clone(),
         listen: arguments.listen.unwrap_or(node.listen),
         snapshot_every: node.snapshot_every,
     };
-    let address = arguments.metrics.or(node.metrics);
     let ended = runtime::block_on(async {
-        lateness::watch();
-        let descriptors = runtime::raise_descriptors();
-        let shutdown = until_stopped(&loaded, arguments, &ended_for_good)?;
-        let data = options.data.clone();
-        if !rest(&shutdown).await || !wait_for_room(&data, &shutdown).await {
+        let shutdown = launch.begin()?;
+        if !rest(&shutdown).await || !wait_for_room(&node.data, &shutdown).await {
             return Ok(Ok(()));
         }
         let (ended, rest) = match MetaServer::start(options).await {
             Ok(server) => {
-                say_ready(arguments);
-                runtime::log_descriptors(descriptors);
-                protection.log();
-                metrics::export(Role::Meta, address, server.readings());
+                launch.announce(server.readings());
                 (server.run_until(shutdown.clone()).await, Duration::ZERO)
             }
             Err(error) if error.code == ErrorCode::Internal && again::is_another() => {
@@ -73,14 +64,14 @@ pub fn meta(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
         if let Err(error) = &ended
             && error.code == ErrorCode::Poisoned
             && (again::is_allowed() || lacked_space(error))
-            && !wait_for_disk(error, &data, rest, &shutdown).await
+            && !wait_for_disk(error, &node.data, rest, &shutdown).await
         {
             return Ok(Ok(()));
         }
         Ok(ended)
     })?;
     match ended {
-        _ if ended_for_good.is_cancelled() => leave(&loaded),
+        _ if launch.ended_for_good.is_cancelled() => leave(&launch.loaded),
         Ok(()) => Ok(Code::Ok),
         // The next start finds what the disk has damaged, and repairs it from the other servers.
         Err(error) if error.code == ErrorCode::Poisoned && lacked_space(&error) => {
@@ -94,25 +85,16 @@ pub fn meta(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
 }
 
 pub fn keys(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
-    let protection = swap::protect();
-    let loaded = prepare(arguments, tracing, Role::Keys)?;
-    let node = config::node_of(&loaded)?;
-    let ended_for_good = CancellationToken::new();
+    let launch = Launch::prepare(arguments, tracing, Role::Keys)?;
+    let (config, node) = (&launch.loaded.config, config::node_of(&launch.loaded)?);
     let ended = runtime::block_on(async {
-        lateness::watch();
-        let descriptors = runtime::raise_descriptors();
-        let shutdown = until_stopped(&loaded, arguments, &ended_for_good)?;
+        let shutdown = launch.begin()?;
         if !rest(&shutdown).await || !wait_for_room(&node.data, &shutdown).await {
             return Ok(Ok(()));
         }
-        let server = KeyServer::start(&loaded.config, node, arguments.listen.unwrap_or(node.listen)).await?;
-        say_ready(arguments);
-        runtime::log_descriptors(descriptors);
-        protection.log();
+        let server = KeyServer::start(config, node, arguments.listen.unwrap_or(node.listen)).await?;
         let is_ready = server.readiness();
-        metrics::export(Role::Keys, arguments.metrics.or(node.metrics), move |readings| {
-            readings.set(dfs_metrics::Reading::Ready, u8::from(is_ready()).into());
-        });
+        launch.announce(move |readings| readings.set(Reading::Ready, u8::from(is_ready()).into()));
         let ended = server.run_until(shutdown.clone()).await;
         if let Err(error) = &ended
             && !wait_for_disk(error, &node.data, DISK_RESTS, &shutdown).await
@@ -122,7 +104,7 @@ pub fn keys(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
         Ok(ended)
     })?;
     match ended {
-        _ if ended_for_good.is_cancelled() => leave(&loaded),
+        _ if launch.ended_for_good.is_cancelled() => leave(&launch.loaded),
         Ok(()) => Ok(Code::Ok),
         Err(error) if again::is_allowed() => Err(again::start(&error.detail, None)),
         Err(error) => Err(error.into()),
@@ -130,101 +112,136 @@ pub fn keys(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
 }
 
 pub fn storage(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
-    let loaded = prepare(arguments, tracing, Role::Storage)?;
-    let node = config::node_of(&loaded)?;
-    let ended_for_good = CancellationToken::new();
+    let launch = Launch::prepare(arguments, tracing, Role::Storage)?;
+    let (config, node) = (&launch.loaded.config, config::node_of(&launch.loaded)?);
     let options = StorageOptions {
-        config: loaded.config.clone(),
-        credentials: loaded.config.credentials.clone(),
+        config: config.clone(),
+        credentials: config.credentials.clone(),
         data: node.data.clone(),
         listen: arguments.listen.unwrap_or(node.listen),
         advertise: advertised(node)?,
         capacity_bytes: node.capacity_bytes,
-        condemned: std::env::var(CONDEMNED).ok(),
+        condemned: again::condemned(),
         ends_on_fault: again::is_allowed(),
         scrub_bytes_per_s: node.scrub_mib_per_s.map(|mib| mib.saturating_mul(1 << 20)),
     };
-    let address = arguments.metrics.or(node.metrics);
     let ended = runtime::block_on(async {
-        lateness::watch();
-        let descriptors = runtime::raise_descriptors();
-        let shutdown = until_stopped(&loaded, arguments, &ended_for_good)?;
+        let shutdown = launch.begin()?;
         let (condemned, may_start_again) = (options.condemned.clone(), options.ends_on_fault);
-        let data = options.data.clone();
         if !rest(&shutdown).await {
-            return Ok(Ended::Stopped);
+            return Ok(StopReason::Stopped);
         }
+        let condemn = |reason| StopReason::Faulty {
+            reason,
+            condemned: true,
+        };
         let server = match StorageServer::start(options, &shutdown).await {
             Ok(server) => server,
             // The store was condemned while it was being opened.
             Err(error) if error.code == ErrorCode::Poisoned && may_start_again && !shutdown.is_cancelled() => {
-                return Ok(Ended::Faulty {
-                    reason: error.detail,
-                    condemned: true,
-                });
+                return Ok(condemn(error.detail));
             }
             Err(error) if is_short(&error) && (condemned.is_some() || again::is_another()) => {
-                if !wait_for_disk(&error, &data, DISK_RESTS, &shutdown).await {
-                    return Ok(Ended::Stopped);
+                if !wait_for_disk(&error, &node.data, DISK_RESTS, &shutdown).await {
+                    return Ok(StopReason::Stopped);
                 }
-                return Ok(Ended::Short { reason: error.detail });
+                return Ok(StopReason::Short { reason: error.detail });
             }
             // A disk that has just failed may continue to fail for a while. Wait for it, so that
             // this does not use up the few restarts that are allowed.
             Err(error) if error.code == ErrorCode::Internal && condemned.is_some() && may_start_again => {
-                return Ok(
-                    match (wait_for_disk(&error, &data, DISK_RESTS, &shutdown).await, &condemned) {
-                        (true, Some(reason)) => Ended::Faulty {
-                            reason: reason.clone(),
-                            condemned: true,
-                        },
-                        _ => Ended::Stopped,
-                    },
-                );
+                let works = wait_for_disk(&error, &node.data, DISK_RESTS, &shutdown).await;
+                return Ok(condemned.filter(|_| works).map_or(StopReason::Stopped, condemn));
             }
             Err(error) => return Err(error.into()),
         };
         again::store_is_open();
-        say_ready(arguments);
-        runtime::log_descriptors(descriptors);
-        metrics::export(Role::Storage, address, server.readings());
+        launch.announce(server.readings());
         let ended = server.run_until(shutdown.clone()).await?;
-        if let Ended::Short { reason } = &ended
-            && !wait_for_disk(reason, &data, Duration::ZERO, &shutdown).await
+        if let StopReason::Short { reason } = &ended
+            && !wait_for_disk(reason, &node.data, Duration::ZERO, &shutdown).await
         {
-            return Ok(Ended::Stopped);
+            return Ok(StopReason::Stopped);
         }
         Ok(ended)
     })?;
     match ended {
-        Ended::Stopped => Ok(Code::Ok),
-        Ended::Faulty { reason, condemned } => {
-            Err(again::start(&reason, condemned.then_some((CONDEMNED, reason.as_str()))))
-        }
-        Ended::Short { reason } => {
-            let condemned = again::condemned();
-            let condemned = condemned.as_deref().map(|reason| (CONDEMNED, reason));
-            Err(again::start_uncounted(&reason, condemned))
-        }
+        StopReason::Stopped => Ok(Code::Ok),
+        StopReason::Faulty { reason, condemned } => Err(again::start(&reason, condemned.then_some(reason.as_str()))),
+        StopReason::Short { reason } => Err(again::start_uncounted(&reason, again::condemned().as_deref())),
     }
 }
 
 /// A server that waits for its disk, or reads a large index, must not hold up the machine's boot.
 const READY_WITHIN: Duration = Duration::from_secs(20);
 
-/// A token that a signal cancels, or the end of this server's place in the cluster.
-fn until_stopped(
-    loaded: &ClusterFile,
-    arguments: &ServeArgs,
-    ended_for_good: &CancellationToken,
-) -> Outcome<CancellationToken> {
-    let arguments = arguments.clone();
-    dfs_tasks::spawn(async move {
-        tokio::time::sleep(READY_WITHIN).await;
-        say_ready(&arguments);
-    });
-    moves::begin(loaded, config::node_of(loaded)?.node_name()?, ended_for_good.clone());
-    cancel_on_signal(ended_for_good.child_token())
+/// The steps of a start that all three kinds of server share.
+struct Launch<'a> {
+    arguments: &'a ServeArgs,
+    name: NodeName,
+    metrics: Option<SocketAddr>,
+    loaded: ClusterFile,
+    protection: Option<swap::Protection>,
+    descriptors: u64,
+    ended_for_good: CancellationToken,
+}
+
+impl<'a> Launch<'a> {
+    /// Checks everything that can be wrong before anything is opened.
+    fn prepare(arguments: &'a ServeArgs, tracing: &TraceArgs, role: Role) -> Outcome<Self> {
+        // A storage node has no keys of files or metadata.
+        let protection = (role != Role::Storage).then(swap::protect);
+        let loaded = config::read(&arguments.config)?;
+        let node = config::node_of(&loaded)?;
+        let name = node.node_name()?;
+        if name.role != role {
+            return Err(Failure::new(format!(
+                "{}: describes {name}; start it with: dfs {}",
+                loaded.path.display(),
+                name.role
+            )));
+        }
+        check_credentials(&loaded, name)?;
+        addresses::check_reach(&loaded.config, (name, arguments.listen.unwrap_or(node.listen)))?;
+        disks::prepare(node)?;
+        if arguments.own_session {
+            process::leave_session();
+        }
+        again::after_panics();
+        metrics::begin_tracing(tracing, &role.to_string(), &name.to_string());
+        Ok(Self {
+            arguments,
+            name,
+            metrics: arguments.metrics.or(node.metrics),
+            loaded,
+            protection,
+            descriptors: runtime::raise_descriptors(),
+            ended_for_good: CancellationToken::new(),
+        })
+    }
+
+    /// Starts the tasks beside the server. Returns a token that a signal cancels, or the end of
+    /// this server's place in the cluster.
+    fn begin(&self) -> Outcome<CancellationToken> {
+        lateness::watch();
+        let arguments = self.arguments.clone();
+        dfs_tasks::spawn(async move {
+            tokio::time::sleep(READY_WITHIN).await;
+            say_ready(&arguments);
+        });
+        moves::begin(&self.loaded, self.name, self.ended_for_good.clone());
+        cancel_on_signal(self.ended_for_good.child_token())
+    }
+
+    /// Says that the server runs, and exports its metrics.
+    fn announce(&self, read: impl Fn(&mut Readings) + Send + Sync + 'static) {
+        say_ready(self.arguments);
+        runtime::log_descriptors(self.descriptors);
+        if let Some(protection) = self.protection {
+            protection.log();
+        }
+        metrics::export(self.name.role, self.metrics, read);
+    }
 }
 
 /// A stand-in has done its work when it is replaced. Any other server keeps its data.
@@ -357,29 +374,6 @@ fn takes_writes(data: &Path) -> std::io::Result<()> {
     file.write_all(b"This file may be removed.\n")?;
     file.sync_all()?;
     fs::remove_file(&path)
-}
-
-/// Checks everything that can be wrong before anything is opened.
-fn prepare(arguments: &ServeArgs, tracing: &TraceArgs, role: Role) -> Outcome<ClusterFile> {
-    let loaded = config::read(&arguments.config)?;
-    let node = config::node_of(&loaded)?;
-    let name = node.node_name()?;
-    if name.role != role {
-        return Err(Failure::new(format!(
-            "{}: describes {name}; start it with: dfs {}",
-            loaded.path.display(),
-            name.role
-        )));
-    }
-    check_credentials(&loaded, name)?;
-    addresses::check_reach(&loaded.config, (name, arguments.listen.unwrap_or(node.listen)))?;
-    disks::prepare(node)?;
-    if arguments.own_session {
-        process::leave_session();
-    }
-    again::after_panics();
-    metrics::begin_tracing(tracing, &role.to_string(), &name.to_string());
-    Ok(loaded)
 }
 
 fn check_credentials(loaded: &ClusterFile, name: NodeName) -> Outcome<()> {

@@ -14,7 +14,7 @@ use crate::directory::Directories;
 use crate::ids::Ids;
 use crate::kernel::Kernel;
 use crate::moved::{self, Place, ShownNames, Verdict};
-use crate::open_files::Forcing;
+use crate::open_files::ForcedAnswer;
 use crate::privileges::PrivilegedFiles;
 use crate::restarts::Restarts;
 use crate::stat::StatReply;
@@ -30,7 +30,7 @@ const REFETCHES: u32 = 4;
 
 /// Who wants a file's attributes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Asker {
+pub(crate) enum StatOrigin {
     Program,
     /// The kernel asks on its own behalf before it reads from its pages, and no program sees the
     /// answer.
@@ -123,15 +123,15 @@ impl Answers {
         );
     }
 
-    pub(super) fn attributes(&self, reply: StatReply, asker: Asker, attributes: &Attributes) {
-        if asker == Asker::PageCache {
+    pub(super) fn attributes(&self, reply: StatReply, asker: StatOrigin, attributes: &Attributes) {
+        if asker == StatOrigin::PageCache {
             let mut for_pages = attributes.clone();
             if self.client.answers_for_pages(&mut for_pages) {
                 return reply.send(&Duration::ZERO, &for_pages, &self.ids.attr(&for_pages));
             }
         }
         self.note(attributes);
-        if asker == Asker::PageCache && convert::is_sparse(attributes) {
+        if asker == StatOrigin::PageCache && convert::is_sparse(attributes) {
             // The page cache does not need to know how much space the file uses.
             return reply.send(&Duration::ZERO, attributes, &self.ids.attr(attributes));
         }
@@ -166,7 +166,7 @@ impl Answers {
         mut attributes: Attributes,
         thread: u32,
         mut asked: u64,
-    ) -> (Attributes, Option<Forcing>) {
+    ) -> (Attributes, Option<ForcedAnswer>) {
         for _ in 0..REFETCHES {
             let Some(file) = self.kernel.files.get(attributes.inode) else {
                 break;

@@ -8,7 +8,7 @@ use dfs_common::{ErrorCode, FileHandleId, InodeId};
 use dfs_metrics::{Count, MOUNT, MountOperation};
 use fuser::{AccessFlags, ReplyAttr, ReplyEmpty, ReplyStatfs, Request};
 
-use super::{Asker, Handlers};
+use super::{Handlers, StatOrigin};
 use crate::convert::{self, attr_with_room};
 use crate::open_files::OpenFile;
 use crate::operation::Operation;
@@ -21,7 +21,7 @@ use crate::stat::StatReply;
 const STATFS_BLOCK_BYTES: u32 = 4096;
 
 impl Handlers {
-    pub(crate) fn stat(&self, request: &Request, inode: InodeId, asker: Asker, reply: StatReply) {
+    pub(crate) fn stat(&self, request: &Request, inode: InodeId, asker: StatOrigin, reply: StatReply) {
         let client = self.client.clone();
         let mut question = self
             .answers
@@ -37,7 +37,7 @@ impl Handlers {
         let recent = self.requests.recent().take(request.pid(), Some(inode));
         let known = client.known_attributes(inode).or(recent);
         // The kernel does not need to know how much space a file uses when it checks its pages.
-        let needs_room = move |known: &Attributes| asker == Asker::Program && convert::is_sparse(known);
+        let needs_room = move |known: &Attributes| asker == StatOrigin::Program && convert::is_sparse(known);
         let needs_drop = |known: &Attributes| self.answers.has_outdated_pages(known);
         if let Some(attributes) = known.as_ref().filter(|known| !needs_room(known) && !needs_drop(known)) {
             Count::CacheHits.add(1);

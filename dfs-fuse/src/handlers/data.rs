@@ -10,7 +10,7 @@ use fuser::{Errno, LockOwner, ReplyData, ReplyEmpty, ReplyLseek, ReplyWrite, Req
 use super::Handlers;
 use crate::operation::Operation;
 use crate::privileges::remove_capability;
-use crate::requests::Subject;
+use crate::requests::{Subject, answer_empty};
 use crate::transfer::Transfer;
 
 /// The answer has 32 bits, and the next call must begin with a block.
@@ -80,10 +80,8 @@ impl Handlers {
         let caller = self.answers.ids.caller(request);
         let ends_capability = privileged.ends_capability(handle);
         let subject = Subject::changing(request, Operation::Write, inode).of_bytes(data.len() as u32);
-        let (kernel, end) = (
-            Arc::clone(&self.answers.kernel),
-            offset.saturating_add(data.len() as u64),
-        );
+        let kernel = Arc::clone(&self.answers.kernel);
+        let end = offset.saturating_add(data.len() as u64);
         let file = kernel
             .files
             .get(inode)
@@ -141,11 +139,9 @@ impl Handlers {
             return reply.error(Errno::EOPNOTSUPP);
         }
         let range = from..from.saturating_add(length.min(SHARED_BYTES_MAX));
-        let (client, caller, file) = (
-            self.client.clone(),
-            self.answers.ids.caller(request),
-            self.answers.kernel.files.get(target),
-        );
+        let client = self.client.clone();
+        let caller = self.answers.ids.caller(request);
+        let file = self.answers.kernel.files.get(target);
         let work = async move {
             let shared = client.share(caller, handles, range, Sharing::IfLarge).await;
             Ok(shared
@@ -182,10 +178,7 @@ impl Handlers {
             return self.serve_empty(subject, reply, work);
         }
         if let Some(done) = client.flush_now(handle) {
-            return self.requests.answered(subject, done, move |result| match result {
-                Ok(()) => reply.ok(),
-                Err(errno) => reply.error(errno),
-            });
+            return self.requests.answered(subject, done, answer_empty(reply));
         }
         self.serve_empty(subject, reply, async move { client.flush(handle).await });
     }

@@ -56,10 +56,8 @@ impl Handlers {
                 }
             });
         }
-        let (client, inodes) = (
-            self.client.clone(),
-            handover.client.files().map(|(inode, _)| inode).collect(),
-        );
+        let client = self.client.clone();
+        let inodes = handover.client.files().map(|(inode, _)| inode).collect();
         self.requests
             .within(|| dfs_tasks::spawn(async move { client.take_over_pages(inodes).await }));
     }

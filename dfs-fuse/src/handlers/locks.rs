@@ -11,7 +11,7 @@ use super::Handlers;
 use crate::locks::{self, Lock, OnConflict};
 use crate::operation::Operation;
 use crate::pause::LockCall;
-use crate::requests::Subject;
+use crate::requests::{Subject, answer_empty};
 
 impl Handlers {
     pub(crate) fn getlk(&self, request: &Request, inode: InodeId, handle: FileHandleId, lock: Lock, reply: ReplyLock) {
@@ -48,10 +48,7 @@ impl Handlers {
         let client = self.client.clone();
         let call = locks::call_of(request.pid(), lock.range);
         let subject = Subject::reading(request, Operation::Setlk, inode);
-        let answer = move |result| match result {
-            Ok(()) => reply.ok(),
-            Err(errno) => reply.error(errno),
-        };
+        let answer = answer_empty(reply);
         let Some(kind) = lock.kind else {
             let work = async move { client.unlock(handle, (call.family, lock.owner), lock.range).await };
             return self.requests.serve(subject, work, answer);

@@ -29,11 +29,11 @@ use crate::convert;
 use crate::ids::Ids;
 use crate::kernel::Kernel;
 use crate::pause::Pause;
-use crate::requests::{Requests, Subject};
+use crate::requests::{Requests, Subject, answer_empty};
 
 use access::Requester;
 use answers::Answers;
-pub(crate) use answers::Asker;
+pub(crate) use answers::StatOrigin;
 
 #[derive(Debug)]
 pub(crate) struct Handlers {
@@ -100,9 +100,6 @@ impl Handlers {
     where
         W: Future<Output = Result<()>> + Send + 'static,
     {
-        self.requests.serve(subject, work, move |result| match result {
-            Ok(()) => reply.ok(),
-            Err(errno) => reply.error(errno),
-        });
+        self.requests.serve(subject, work, answer_empty(reply));
     }
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use dfs_client::{IfExists, OpenMode};
 use dfs_common::wire::namespace::{Attributes, FileKind};
-use dfs_common::{ErrorCode, FileHandleId, InodeId, Reason, Result, ValidName};
+use dfs_common::{ErrorCode, FileHandleId, InodeId, Result, ValidName};
 use fuser::{Errno, FileHandle, FopenFlags, OpenAccMode, OpenFlags, ReplyCreate, ReplyEmpty, ReplyOpen, Request};
 
 use super::Handlers;
@@ -13,11 +13,11 @@ use super::access::{Requester, wanted_bits};
 use super::answers::Answers;
 use crate::convert::{self, Creation};
 use crate::ids::check_squashed;
-use crate::open_files::{Forcing, Opening};
+use crate::open_files::{ForcedAnswer, OpenGuard};
 use crate::operation::Operation;
 use crate::permissions::Verdict;
 use crate::privileges::SetIdBits;
-use crate::requests::Subject;
+use crate::requests::{Subject, answer_empty};
 
 /// How often a creation finds that its name exists, and then that it does not.
 const CREATE_ATTEMPTS: u32 = 100;
@@ -27,15 +27,11 @@ const CREATE_ATTEMPTS: u32 = 100;
 #[error("another mount has changed the name since the kernel looked it up")]
 struct StartAgain;
 
-impl Reason for StartAgain {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::StaleInode
-    }
-}
+dfs_common::error_code!(StartAgain => StaleInode);
 
 /// What the kernel has checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Checked {
+enum KernelCheck {
     /// The file, though perhaps by an old mode.
     File,
     /// Only that the caller may create it.
@@ -54,16 +50,16 @@ struct Opener {
 }
 
 /// A handle that the kernel does not have yet. It is released if this is dropped.
-struct Opened {
+struct NewHandle {
     answers: Answers,
     attributes: Attributes,
     handle: Option<FileHandleId>,
-    opening: Option<Opening>,
-    forcing: Option<Forcing>,
+    opening: Option<OpenGuard>,
+    forcing: Option<ForcedAnswer>,
     keeps_pages: bool,
 }
 
-impl Opened {
+impl NewHandle {
     /// Gives the handle to the kernel.
     fn send(mut self, reply: impl FnOnce(&Self, FileHandleId)) {
         let Some(handle) = self.handle.take() else { return };
@@ -74,7 +70,7 @@ impl Opened {
     }
 }
 
-impl Drop for Opened {
+impl Drop for NewHandle {
     fn drop(&mut self) {
         if let Some(handle) = self.handle {
             self.answers.privileged.ends_capability(handle);
@@ -85,12 +81,12 @@ impl Drop for Opened {
 
 impl Opener {
     /// A descriptor that only appends uses neither the kernel's pages nor its length.
-    fn register(&self, inode: InodeId) -> Option<Opening> {
+    fn register(&self, inode: InodeId) -> Option<OpenGuard> {
         (self.mode.read || !self.mode.append).then(|| self.answers.kernel.files.open(inode))
     }
 
-    fn opened(&self, attributes: Attributes, handle: FileHandleId, opening: Option<Opening>) -> Opened {
-        Opened {
+    fn opened(&self, attributes: Attributes, handle: FileHandleId, opening: Option<OpenGuard>) -> NewHandle {
+        NewHandle {
             answers: self.answers.clone(),
             attributes,
             handle: Some(handle),
@@ -100,13 +96,13 @@ impl Opener {
         }
     }
 
-    async fn check(&self, file: &Attributes, checked: Checked) -> Result<()> {
+    async fn check(&self, file: &Attributes, checked: KernelCheck) -> Result<()> {
         let (answers, wanted) = (&self.answers, wanted_bits(self.mode));
         let caller = answers.ids.in_cluster(self.requester.local);
         if answers.ids.is_squashed(caller) {
             check_squashed(caller, file, wanted)?;
         }
-        if checked == Checked::File {
+        if checked == KernelCheck::File {
             return answers.check_again(self.requester, file, wanted).await;
         }
         match answers.verdict(self.requester, file, wanted).await? {
@@ -117,27 +113,26 @@ impl Opener {
     }
 
     /// Opens a file that exists.
-    async fn open(&self, inode: InodeId, checked: Checked) -> Result<Opened> {
-        let (
-            Answers {
-                client,
-                privileged,
-                kernel,
-                ids,
-                ..
-            },
-            mode,
-        ) = (&self.answers, self.mode);
+    async fn open(&self, inode: InodeId, checked: KernelCheck) -> Result<NewHandle> {
+        let Answers {
+            client,
+            privileged,
+            kernel,
+            ids,
+            ..
+        } = &self.answers;
+        let mode = self.mode;
         let (caller, known) = (ids.in_cluster(self.requester.local), client.known_attributes(inode));
         // Only answers about a file that is in use can cross.
         let may_be_old = known.is_none() || kernel.files.get(inode).is_some();
-        let needs_check =
-            checked == Checked::Directory || ids.is_squashed(caller) || (may_be_old && self.requester.local.uid != 0);
+        let needs_check = checked == KernelCheck::Directory
+            || ids.is_squashed(caller)
+            || (may_be_old && self.requester.local.uid != 0);
         let opening = self.register(inode);
         if mode.truncate && needs_check {
             self.check(&client.attributes(inode).await?, checked).await?;
         }
-        if mode.truncate && (checked == Checked::Directory || self.flags.acc_mode() == OpenAccMode::O_RDONLY) {
+        if mode.truncate && (checked == KernelCheck::Directory || self.flags.acc_mode() == OpenAccMode::O_RDONLY) {
             client.check_not_running_here(inode).await?;
         }
         let (attributes, handle, keeps_pages) = client.open(inode, mode).await?;
@@ -157,7 +152,7 @@ impl Opener {
         Ok(opened)
     }
 
-    async fn watch(&self, opened: &Opened, known: Option<&Attributes>) {
+    async fn watch(&self, opened: &NewHandle, known: Option<&Attributes>) {
         let Attributes {
             inode, length_bytes, ..
         } = opened.attributes;
@@ -175,7 +170,7 @@ impl Opener {
 
     /// After `O_TRUNC` the kernel takes the file for empty, whatever another mount has written
     /// since.
-    async fn truncated(&self, mut opened: Opened) -> Opened {
+    async fn truncated(&self, mut opened: NewHandle) -> NewHandle {
         let (inode, thread) = (opened.attributes.inode, self.requester.thread);
         let (attributes, forcing) = self.answers.forced(opened.attributes.clone(), thread, self.asked).await;
         opened.forcing = forcing;
@@ -189,7 +184,7 @@ impl Opener {
 
     /// Takes the handle of a new file, which reads and writes. For appending and direct I/O the
     /// file is opened again.
-    async fn created(&self, (attributes, handle): (Attributes, FileHandleId)) -> Result<Opened> {
+    async fn created(&self, (attributes, handle): (Attributes, FileHandleId)) -> Result<NewHandle> {
         let inode = attributes.inode;
         let mut opened = self.opened(attributes, handle, self.register(inode));
         if self.mode.append || self.mode.direct {
@@ -205,7 +200,7 @@ impl Opener {
     }
 
     /// Creates a file, or opens the one that another mount has created since the kernel's lookup.
-    async fn create(&self, (parent, name): (InodeId, &ValidName), new: Creation) -> Result<Opened> {
+    async fn create(&self, (parent, name): (InodeId, &ValidName), new: Creation) -> Result<NewHandle> {
         let client = &self.answers.client;
         for _ in 0..CREATE_ATTEMPTS {
             match client.create(new.owner, parent, name, new.mode, IfExists::Fail).await {
@@ -213,7 +208,7 @@ impl Opener {
                 created => return self.created(created?).await,
             }
             let outcome = match client.lookup(parent, name).await {
-                Ok(found) if found.kind == FileKind::Regular => self.open(found.inode, Checked::Directory).await,
+                Ok(found) if found.kind == FileKind::Regular => self.open(found.inode, KernelCheck::Directory).await,
                 Ok(found) if found.kind == FileKind::Directory => Err(ErrorCode::IsDirectory.into()),
                 // Only the kernel can follow a symlink, or open a pipe.
                 Ok(_) => Err(StartAgain.into()),
@@ -227,7 +222,7 @@ impl Opener {
     }
 
     /// The kernel takes the attributes in the answer to a creation in any case.
-    async fn forced(&self, mut opened: Opened) -> Opened {
+    async fn forced(&self, mut opened: NewHandle) -> NewHandle {
         let forced = self
             .answers
             .forced(opened.attributes.clone(), self.requester.thread, self.asked);
@@ -264,7 +259,7 @@ impl Handlers {
             Subject::reading(request, Operation::Open, inode)
         };
         let work = async move {
-            let opened = opener.open(inode, Checked::File).await?;
+            let opened = opener.open(inode, KernelCheck::File).await?;
             Ok(if mode.truncate {
                 opener.truncated(opened).await
             } else {
@@ -350,14 +345,11 @@ impl Handlers {
         self.answers.privileged.ends_capability(handle);
         let done = self.requests.within(|| self.client.release(handle));
         self.answers.kernel.files.release(inode, handle);
-        self.requests.answered(subject, done, move |result| match result {
-            Ok(()) => reply.ok(),
-            Err(errno) => reply.error(errno),
-        });
+        self.requests.answered(subject, done, answer_empty(reply));
     }
 }
 
-fn answer_created(reply: ReplyCreate, mode: OpenMode, result: std::result::Result<Opened, Errno>) {
+fn answer_created(reply: ReplyCreate, mode: OpenMode, result: std::result::Result<NewHandle, Errno>) {
     match result {
         Ok(opened) => opened.send(|opened, handle| opened.answers.created(reply, mode, &opened.attributes, handle)),
         Err(errno) => reply.error(errno),

@@ -40,7 +40,7 @@ const ROOM_OF_ONE_KIB: usize = ROOM_KIB / 4;
 
 /// What the cluster says about a credential.
 #[derive(Clone)]
-pub(crate) struct Known {
+pub(crate) struct Principal {
     pub(crate) identity: Identity,
     /// Of an S3 key.
     pub(crate) secret: String,
@@ -97,30 +97,26 @@ type Options = Box<dyn Fn() -> Result<ClientOptions> + Send + Sync>;
 type Configure = Box<dyn Fn(&Client) + Send + Sync>;
 
 /// Authentication and rate limits for a service that runs with the credentials of a host.
+#[derive(derive_more::Debug)]
+#[debug("Edge {{ .. }}")]
 pub struct Edge {
     host: Client,
     options: Options,
     configure: Mutex<Vec<Configure>>,
-    known: Mutex<LruCache<Credential, (Instant, Result<Known>)>>,
+    known: Mutex<LruCache<Credential, (Instant, Result<Principal>)>>,
     lookups: Semaphore,
     limiters: Mutex<HashMap<UserId, (Arc<Limiter>, Instant)>>,
     sessions: Mutex<HashMap<TokenId, Slot>>,
     room: Arc<Semaphore>,
 }
 
-impl std::fmt::Debug for Edge {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Edge").finish_non_exhaustive()
-    }
+fn has_expired(identity: &Identity) -> bool {
+    identity.until.is_some_and(|until| until.to_parts().0 <= unix_seconds())
 }
 
-fn has_expired(identity: &Identity) -> bool {
-    let now = SystemTime::UNIX_EPOCH
-        .elapsed()
-        .unwrap_or_default()
-        .as_secs()
-        .cast_signed();
-    identity.until.is_some_and(|until| until.to_parts().0 <= now)
+pub(crate) fn unix_seconds() -> i64 {
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    now.as_secs().cast_signed()
 }
 
 impl Edge {
@@ -187,7 +183,7 @@ impl Edge {
         Ok(self.identify(&Credential::Bearer(token.to_owned())).await?.identity)
     }
 
-    pub(crate) async fn identify(&self, credential: &Credential) -> Result<Known> {
+    pub(crate) async fn identify(&self, credential: &Credential) -> Result<Principal> {
         let cached = || {
             let (until, known) = self.known.lock().get(credential).cloned()?;
             (Instant::now() < until && !known.as_ref().is_ok_and(|it| has_expired(&it.identity))).then_some(known)
@@ -226,7 +222,7 @@ impl Edge {
         known
     }
 
-    async fn look_up(&self, credential: &Credential, earlier: Option<Known>) -> Result<Known> {
+    async fn look_up(&self, credential: &Credential, earlier: Option<Principal>) -> Result<Principal> {
         let GatewayAnswer::Identity(identity) = self
             .host
             .ask_as_gateway(GatewayRequest::Identify(credential.clone()), LOOKUP_TIME)
@@ -239,7 +235,7 @@ impl Edge {
             (&Credential::S3Key(key), None) => self.host.s3_secret(key, LOOKUP_TIME).await?,
             (Credential::Bearer(_), None) => String::new(),
         };
-        Ok(Known { identity, secret })
+        Ok(Principal { identity, secret })
     }
 
     /// Counts one request against the user's rate.

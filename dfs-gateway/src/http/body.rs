@@ -60,15 +60,15 @@ impl Patience {
 
 /// A connection whose writes fail if its client does not read.
 #[derive(Debug)]
-pub(super) struct Watched(TcpStream, Patience);
+pub(super) struct TimedStream(TcpStream, Patience);
 
-impl Watched {
+impl TimedStream {
     pub(super) const fn new(stream: TcpStream) -> Self {
         Self(stream, Patience::new())
     }
 }
 
-impl AsyncRead for Watched {
+impl AsyncRead for TimedStream {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -78,7 +78,7 @@ impl AsyncRead for Watched {
     }
 }
 
-impl AsyncWrite for Watched {
+impl AsyncWrite for TimedStream {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         self.poll_write_vectored(context, &[io::IoSlice::new(bytes)])
     }
@@ -176,7 +176,7 @@ impl Chunks {
 
 /// The body of a request.
 #[derive(Debug)]
-pub(super) struct Bounded {
+pub(super) struct RequestBody {
     incoming: Option<Incoming>,
     patience: Patience,
     chunks: Option<Chunks>,
@@ -184,7 +184,7 @@ pub(super) struct Bounded {
     is_withheld: Arc<AtomicBool>,
 }
 
-impl Bounded {
+impl RequestBody {
     pub(super) fn new(incoming: Incoming, headers: &HeaderMap) -> Self {
         let payload = headers
             .get("x-amz-content-sha256")
@@ -207,7 +207,7 @@ impl Bounded {
     }
 }
 
-impl Body for Bounded {
+impl Body for RequestBody {
     type Data = Bytes;
     type Error = io::Error;
 
@@ -245,7 +245,7 @@ impl Body for Bounded {
     }
 }
 
-impl Drop for Bounded {
+impl Drop for RequestBody {
     fn drop(&mut self) {
         if let Some(mut incoming) = self
             .incoming

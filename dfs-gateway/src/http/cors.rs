@@ -9,7 +9,7 @@ use s3s::dto::CORSRule;
 
 /// What a page asks for.
 #[derive(Debug)]
-pub(super) struct Asked {
+pub(super) struct CorsRequest {
     pub(super) origin: String,
     pub(super) method: String,
     /// Separated by commas.
@@ -25,7 +25,7 @@ fn matches(pattern: &str, text: &str) -> bool {
 }
 
 /// The headers of the first rule that allows it.
-pub(super) fn allow(rules: &[CORSRule], asked: &Asked) -> Option<HeaderMap> {
+pub(super) fn allow(rules: &[CORSRule], asked: &CorsRequest) -> Option<HeaderMap> {
     let names = asked.headers.to_ascii_lowercase();
     let names = || names.split(',').map(str::trim).filter(|name| !name.is_empty());
     let rule = rules.iter().find(|rule| {
@@ -43,15 +43,14 @@ pub(super) fn allow(rules: &[CORSRule], asked: &Asked) -> Option<HeaderMap> {
             && names().all(is_allowed)
     })?;
     let is_for_all = rule.allowed_origins.iter().any(|pattern| pattern == "*");
+    let (origin, credentials) = if is_for_all {
+        ("*", "")
+    } else {
+        (&*asked.origin, "true")
+    };
     let values = [
-        (
-            ACCESS_CONTROL_ALLOW_ORIGIN,
-            if is_for_all { "*" } else { &asked.origin }.to_owned(),
-        ),
-        (
-            ACCESS_CONTROL_ALLOW_CREDENTIALS,
-            if is_for_all { "" } else { "true" }.to_owned(),
-        ),
+        (ACCESS_CONTROL_ALLOW_ORIGIN, origin.to_owned()),
+        (ACCESS_CONTROL_ALLOW_CREDENTIALS, credentials.to_owned()),
         (ACCESS_CONTROL_ALLOW_METHODS, asked.method.clone()),
         (ACCESS_CONTROL_ALLOW_HEADERS, asked.headers.clone()),
         (

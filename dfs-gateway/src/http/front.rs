@@ -9,7 +9,7 @@ use dfs_common::wire::observe::{About, Tally};
 use dfs_common::{Error, ErrorCode};
 use dfs_metrics::{GATEWAY, GatewayOperation, Operation};
 use dfs_tasks::Span;
-use dfs_tasks::activity::{self, Ended};
+use dfs_tasks::activity::{self, FinishedRequest};
 use hyper::body::Incoming;
 use hyper::header::{
     ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION, CONTENT_SECURITY_POLICY,
@@ -22,8 +22,8 @@ use s3s::service::S3Service;
 use s3s::{Body, S3Error, S3Result, s3_error};
 use tokio::sync::Semaphore;
 
-use super::body::Bounded;
-use super::cors::{self, Asked};
+use super::body::RequestBody;
+use super::cors::{self, CorsRequest};
 use super::{GatewayOptions, signature};
 use crate::edge::Edge;
 use crate::s3::{self, Bearer, Settings};
@@ -141,7 +141,7 @@ impl Front {
             (request.method() != Method::HEAD).then(|| length(request.headers())),
         );
         let (head, body) = request.into_parts();
-        let body = Bounded::new(body, &head.headers);
+        let body = RequestBody::new(body, &head.headers);
         let withheld = body.withheld();
         let request = Request::from_parts(head, body);
         let span = Span::request(
@@ -204,7 +204,7 @@ impl Front {
                 0
             }
         };
-        activity::note(&Ended {
+        activity::note(&FinishedRequest {
             uid: u32::MAX,
             inode: self.options.root,
             operation: (operation as u8, operation.name()),
@@ -244,11 +244,11 @@ impl Front {
         }
     }
 
-    async fn with_cors(&self, request: Request<Bounded>) -> Response<Body> {
+    async fn with_cors(&self, request: Request<RequestBody>) -> Response<Body> {
         let (headers, is_preflight) = (request.headers(), request.method() == Method::OPTIONS);
         let method =
             header(headers, ACCESS_CONTROL_REQUEST_METHOD).or((!is_preflight).then(|| request.method().as_str()));
-        let asked = header(headers, ORIGIN).zip(method).map(|(origin, method)| Asked {
+        let asked = header(headers, ORIGIN).zip(method).map(|(origin, method)| CorsRequest {
             origin: origin.to_owned(),
             method: method.to_owned(),
             headers: header(headers, ACCESS_CONTROL_REQUEST_HEADERS)
@@ -282,7 +282,7 @@ impl Front {
         response
     }
 
-    async fn call(&self, request: Request<Bounded>) -> S3Result<Response<Body>> {
+    async fn call(&self, request: Request<RequestBody>) -> S3Result<Response<Body>> {
         let (mut head, body) = request.into_parts();
         let body = Body::http_body(body);
 

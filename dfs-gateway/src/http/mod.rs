@@ -176,7 +176,7 @@ async fn greet(front: Arc<Front>, stream: TcpStream, closing: CancellationToken)
         return Ok(());
     };
     spoken??;
-    let stream = body::Watched::new(stream);
+    let stream = body::TimedStream::new(stream);
     let Some(config) = front.options.tls.as_ref().map(Tls::config) else {
         return Box::pin(converse(front, stream, closing)).await;
     };

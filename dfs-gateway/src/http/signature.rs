@@ -8,7 +8,7 @@ use s3s::{S3Error, S3Result, s3_error};
 const PRESIGNED_MAX_SECONDS: u32 = 7 * 86_400;
 
 /// What a request says about its signature.
-struct Stated {
+struct SignatureScope {
     credential: String,
     headers: String,
 }
@@ -28,7 +28,7 @@ fn version_2() -> S3Error {
     )
 }
 
-fn stated<B>(request: &Request<B>) -> S3Result<Option<Stated>> {
+fn stated<B>(request: &Request<B>) -> S3Result<Option<SignatureScope>> {
     let (query, header) = (
         request.uri().query().unwrap_or_default(),
         request.headers().get(AUTHORIZATION),
@@ -46,7 +46,7 @@ fn stated<B>(request: &Request<B>) -> S3Result<Option<Stated>> {
             ));
         }
         let part = |name| parameter(query, name).unwrap_or_default();
-        return Ok(Some(Stated {
+        return Ok(Some(SignatureScope {
             credential: part("X-Amz-Credential"),
             headers: part("X-Amz-SignedHeaders"),
         }));
@@ -59,7 +59,7 @@ fn stated<B>(request: &Request<B>) -> S3Result<Option<Stated>> {
                 .unwrap_or_default()
                 .to_owned()
         };
-        Stated {
+        SignatureScope {
             credential: part("Credential="),
             headers: part("SignedHeaders="),
         }
@@ -77,7 +77,7 @@ pub(super) fn check<B>(request: &Request<B>, region: &str) -> S3Result<()> {
             "Uploads from HTML forms are not supported; use a presigned PUT"
         ));
     }
-    let Some(Stated { credential, headers }) = stated(request)? else {
+    let Some(SignatureScope { credential, headers }) = stated(request)? else {
         return Ok(());
     };
     let [_, _, signed_region, "s3", _] = credential.split('/').collect::<Vec<_>>()[..] else {

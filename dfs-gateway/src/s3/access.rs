@@ -13,7 +13,7 @@ use s3s::auth::{S3Auth, SecretKey};
 use s3s::{S3Result, s3_error};
 
 use super::error::{OrS3, slow_down};
-use crate::edge::{Edge, Known, Room, Visitor};
+use crate::edge::{Edge, Principal, Room, Visitor};
 
 const CANNED_ACLS: [&str; 8] = [
     "private",
@@ -32,16 +32,16 @@ pub(crate) struct Bearer(pub(crate) String);
 
 /// An admitted request has this among its extensions.
 #[derive(Clone)]
-pub(super) struct Admitted {
+pub(super) struct Admission {
     pub(super) visitor: Arc<Visitor>,
     _room: Arc<Room>,
 }
 
 #[derive(Clone)]
-pub(super) struct Door(pub(super) Arc<Edge>);
+pub(super) struct Authenticator(pub(super) Arc<Edge>);
 
-impl Door {
-    async fn key(&self, access_key: &str) -> S3Result<Known> {
+impl Authenticator {
+    async fn key(&self, access_key: &str) -> S3Result<Principal> {
         let unknown = || s3_error!(InvalidAccessKeyId, "There is no such access key; see: dfs s3 key list");
         let id: TokenId = access_key.parse().map_err(|_| unknown())?;
         self.0
@@ -53,7 +53,7 @@ impl Door {
 }
 
 #[async_trait]
-impl S3Auth for Door {
+impl S3Auth for Authenticator {
     async fn get_secret_key(&self, access_key: &str) -> S3Result<SecretKey> {
         Ok(self.key(access_key).await?.secret.into())
     }
@@ -100,14 +100,12 @@ fn memory(headers: &HeaderMap, operation: &str) -> u64 {
         .and_then(|it| it.to_str().ok()?.parse().ok());
     let is_unknown = headers.contains_key(TRANSFER_ENCODING)
         || matches!(operation, "CopyObject" | "UploadPartCopy" | "CompleteMultipartUpload");
-    length
-        .or((!is_unknown).then_some(0))
-        .filter(|_| !is_unknown)
-        .map_or(STAGED_MEMORY_BYTES, |length: u64| length.min(STAGED_MEMORY_BYTES))
+    let length = if is_unknown { u64::MAX } else { length.unwrap_or(0) };
+    length.min(STAGED_MEMORY_BYTES)
 }
 
 #[async_trait]
-impl S3Access for Door {
+impl S3Access for Authenticator {
     async fn check(&self, context: &mut S3AccessContext<'_>) -> S3Result<()> {
         let bearer = context.extensions_mut().remove::<Bearer>();
         let identity = match (context.credentials(), bearer) {
@@ -127,7 +125,7 @@ impl S3Access for Door {
             .room(memory(context.headers(), context.s3_op().name()))
             .await
             .or_s3()?;
-        context.extensions_mut().insert(Admitted {
+        context.extensions_mut().insert(Admission {
             visitor,
             _room: Arc::new(room),
         });

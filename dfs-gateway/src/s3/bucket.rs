@@ -15,11 +15,11 @@ use s3s::dto::{ETag, ETagCondition, Owner};
 use s3s::{S3Request, S3Result, s3_error};
 use tokio::time::Instant;
 
-use super::access::Admitted;
+use super::access::Admission;
 use super::error::{OrS3, is_gone, keeps_changing, of_cluster};
 use super::key::Key;
 use super::names::Directories;
-use super::record::{Encryption, IMPLICIT, Record, Records};
+use super::record::{Digests, Encryption, IMPLICIT, Record, Records, may_read};
 use super::transfer::{CALLER, Source};
 use crate::edge::Visitor;
 
@@ -62,6 +62,10 @@ impl Object {
         ETag::Strong(self.record.etag(&self.attributes))
     }
 
+    pub(super) fn digests(&self) -> Option<&Digests> {
+        self.record.digests_of(&self.attributes)
+    }
+
     pub(super) fn size(&self) -> u64 {
         self.attributes
             .file
@@ -90,16 +94,6 @@ pub(super) struct Publication<'a> {
     pub(super) guard: Option<Guard>,
 }
 
-pub(super) fn visitor<T>(request: &S3Request<T>) -> S3Result<Arc<Visitor>> {
-    Ok(Arc::clone(
-        &request
-            .extensions
-            .get::<Admitted>()
-            .ok_or_else(|| s3_error!(AccessDenied))?
-            .visitor,
-    ))
-}
-
 pub(super) fn step(path: &[ValidName], action: Action) -> Step {
     Step {
         path: path.to_vec(),
@@ -107,32 +101,42 @@ pub(super) fn step(path: &[ValidName], action: Action) -> Step {
     }
 }
 
+pub(super) fn put_content(path: &[ValidName], content: Content, length_bytes: u64, mode: NewMode) -> Step {
+    let put = Action::Put {
+        content,
+        length_bytes,
+        mode,
+    };
+    step(path, put)
+}
+
+pub(super) fn set_xattr(path: &[ValidName], name: &[u8], value: Option<Vec<u8>>) -> Step {
+    let name = name.to_vec();
+    step(path, Action::SetXattr { name, value })
+}
+
+/// Removes a directory if it is empty and implicit.
+pub(super) fn prune(path: &[ValidName]) -> Step {
+    let mark = IMPLICIT.to_vec();
+    step(path, Action::Prune { mark })
+}
+
 impl Bucket {
     /// The directory that has the buckets.
     pub(super) fn root<T>(store: &Arc<Store>, request: &S3Request<T>) -> S3Result<Self> {
+        let admitted = request.extensions.get::<Admission>();
         Ok(Self {
             store: Arc::clone(store),
-            visitor: visitor(request)?,
+            visitor: Arc::clone(&admitted.ok_or_else(|| s3_error!(AccessDenied))?.visitor),
             inode: store.settings.root,
         })
     }
 
     pub(super) async fn open(&self, name: &str) -> S3Result<Self> {
-        let (client, root) = (self.client(), self.store.settings.root);
+        let (directories, root) = (&self.store.directories, self.store.settings.root);
         let name = ValidName::new(name).map_err(|_| s3_error!(InvalidBucketName))?;
-        let inode = client
-            .child(root, &name)
-            .await
-            .if_there()?
-            .ok_or_else(|| s3_error!(NoSuchBucket))?;
-        if !self
-            .store
-            .directories
-            .is_directory(client, inode)
-            .await
-            .if_there()?
-            .unwrap_or(false)
-        {
+        let inode = self.child(root, &name).await?.ok_or_else(|| s3_error!(NoSuchBucket))?;
+        if directories.is_directory(self.client(), inode).await.if_there()? != Some(true) {
             return Err(s3_error!(NoSuchBucket));
         }
         Ok(Self { inode, ..self.clone() })
@@ -164,18 +168,22 @@ impl Bucket {
     }
 
     pub(super) async fn commit(&self, guards: Vec<Guard>, steps: Vec<Step>) -> Result<()> {
-        self.client()
-            .commit(
-                CALLER,
-                Atomic {
-                    root: self.inode,
-                    guards,
-                    steps,
-                    ..Atomic::default()
-                },
-                &[],
-            )
-            .await
+        self.commit_staged(guards, steps, &[]).await
+    }
+
+    pub(super) fn commit_staged(
+        &self,
+        guards: Vec<Guard>,
+        steps: Vec<Step>,
+        staged: &[&Staged],
+    ) -> impl Future<Output = Result<()>> + use<> {
+        let atomic = Atomic {
+            root: self.inode,
+            guards,
+            steps,
+            ..Atomic::default()
+        };
+        self.client().commit(CALLER, atomic, staged)
     }
 
     /// The last inode that exists on a path, and how many of the names lead there.
@@ -188,6 +196,19 @@ impl Bucket {
             }
         }
         Ok((at, path.len()))
+    }
+
+    pub(super) async fn resolve(&self, path: &[ValidName]) -> S3Result<Option<InodeId>> {
+        let walked = self.walk(path).await.if_there()?;
+        Ok(walked.and_then(|(inode, depth)| (depth == path.len()).then_some(inode)))
+    }
+
+    pub(super) async fn stat(&self, inode: InodeId) -> S3Result<Option<Attributes>> {
+        self.client().attributes(inode).await.if_there()
+    }
+
+    pub(super) async fn child(&self, parent: InodeId, name: &ValidName) -> S3Result<Option<InodeId>> {
+        self.client().child(parent, name).await.if_there()
     }
 
     async fn attributes(&self, key: &Key) -> Result<Attributes> {
@@ -239,7 +260,7 @@ impl Bucket {
         let key = &Key::parse(key).map_err(|_| s3_error!(NoSuchKey))?;
         let open = || async {
             let found = self.attributes(key).await?;
-            if key.is_directory || found.rights.is_some_and(|may| !may.read) {
+            if key.is_directory || !may_read(&found) {
                 return Ok((self.describe(found).await?, None));
             }
             let source = Source::open(&self.visitor, found.inode).await?;
@@ -336,26 +357,10 @@ impl Bucket {
         let mut steps: Vec<_> = (1..=directories.len())
             .map(|depth| step(&directories[..depth], mkdir()))
             .collect();
-        let put = |(content, length_bytes)| {
-            step(
-                &key.names,
-                Action::Put {
-                    content,
-                    length_bytes,
-                    mode: self.mode(0o666),
-                },
-            )
-        };
-        steps.extend(what.content.clone().map(put));
-        steps.extend(key.is_directory.then(|| {
-            step(
-                &key.names,
-                Action::SetXattr {
-                    name: IMPLICIT.to_vec(),
-                    value: None,
-                },
-            )
-        }));
+        if let Some((content, length)) = what.content.clone() {
+            steps.push(put_content(&key.names, content, length, self.mode(0o666)));
+        }
+        steps.extend(key.is_directory.then(|| set_xattr(&key.names, IMPLICIT, None)));
         steps.push(step(&key.names, what.record.store()));
         let mut before = None;
         for _ in 0..ATTEMPTS {
@@ -364,13 +369,7 @@ impl Bucket {
             if before.replace(guards.clone()).is_some_and(|before| before == guards) && what.guard.is_some() {
                 break;
             }
-            let atomic = Atomic {
-                root: self.inode,
-                guards,
-                steps: steps.clone(),
-                ..Atomic::default()
-            };
-            match self.client().commit(CALLER, atomic, what.staged.as_slice()).await {
+            match self.commit_staged(guards, steps.clone(), what.staged.as_slice()).await {
                 Err(error) if error.code == ErrorCode::ConditionFailed => {}
                 Err(error) if error.code == ErrorCode::StaleInode => return Err(s3_error!(NoSuchBucket)),
                 done => return done.map_err(of_cluster),

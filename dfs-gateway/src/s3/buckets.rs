@@ -9,7 +9,7 @@ use s3s::{S3Result, s3_error};
 use super::bucket::{Bucket, step};
 use super::error::{OrS3, of_cluster};
 use super::key::{UPLOADS, name};
-use super::record::time;
+use super::record::{may_read, time};
 use super::uploads;
 
 const LISTED_MAX: usize = 10_000;
@@ -99,12 +99,7 @@ pub(super) async fn list(root: &Bucket, input: ListBucketsInput) -> S3Result<Lis
         .clamp(1, LISTED_MAX);
     let (mut buckets, mut continuation_token) = (Vec::<dto::Bucket>::new(), None);
     for (name, inode) in names {
-        if let Some(found) = client
-            .attributes(inode)
-            .await
-            .if_there()?
-            .filter(|it| it.rights.is_none_or(|may| may.read))
-        {
+        if let Some(found) = root.stat(inode).await?.filter(may_read) {
             if buckets.len() == limit {
                 continuation_token = buckets.last().and_then(|last| last.name.clone());
                 break;
@@ -127,12 +122,10 @@ pub(super) async fn list(root: &Bucket, input: ListBucketsInput) -> S3Result<Lis
 /// Fails unless the caller may list the bucket.
 pub(super) async fn readable(bucket: &Bucket) -> S3Result<Attributes> {
     let found = bucket
-        .client()
-        .attributes(bucket.inode)
-        .await
-        .if_there()?
+        .stat(bucket.inode)
+        .await?
         .ok_or_else(|| s3_error!(NoSuchBucket))?;
-    if found.rights.is_some_and(|may| !may.read) {
+    if !may_read(&found) {
         bucket.client().read_names(bucket.inode, 0, 1).await.or_s3()?;
     }
     Ok(found)

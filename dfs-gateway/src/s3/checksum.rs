@@ -36,9 +36,13 @@ impl Algorithm {
         self.header().trim_start_matches("x-amz-checksum-").to_ascii_uppercase()
     }
 
-    pub(super) fn named(name: &str) -> S3Result<Self> {
+    fn named(name: &str) -> S3Result<Self> {
         let found = Self::ALL.into_iter().find(|it| it.name().eq_ignore_ascii_case(name));
         found.ok_or_else(|| s3_error!(InvalidRequest, "The checksum algorithm is not supported"))
+    }
+
+    pub(super) fn asked_for(name: Option<&s3s::dto::ChecksumAlgorithm>) -> S3Result<Option<Self>> {
+        name.map(|it| Self::named(it.as_str())).transpose()
     }
 
     /// The one whose value a request has, or announces for its trailer.

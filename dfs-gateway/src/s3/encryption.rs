@@ -12,8 +12,8 @@ use tokio::time::Instant;
 
 use super::bucket::{Bucket, Object};
 use super::customer::{Cipher, CustomerKey, OWN, Sealed};
-use super::error::{OrS3, custom};
-use super::record::Encryption;
+use super::error::custom;
+use super::record::{Encryption, may_read};
 use super::settings::{self, ENCRYPTION};
 
 const KIND: &str = "x-amz-server-side-encryption";
@@ -41,12 +41,12 @@ fn named(kind: &str, id: Option<&str>) -> S3Result<Encryption> {
 }
 
 /// An object's encryption, with the customer's key that a request has sent for it.
-pub(super) struct Keyed {
+pub(super) struct CipherContext {
     pub(super) encryption: Option<Encryption>,
     key: Option<CustomerKey>,
 }
 
-impl Keyed {
+impl CipherContext {
     /// Of a new object.
     pub(super) async fn wanted(bucket: &Bucket, headers: &HeaderMap) -> S3Result<Self> {
         let [kind, id] = [KIND, KEY_ID].map(|name| headers.get(name).map(|it| it.to_str().unwrap_or_default()));
@@ -146,11 +146,8 @@ async fn known_default(bucket: &Bucket) -> S3Result<Option<Encryption>> {
     if let Some((_, known)) = known.filter(|(since, _)| since.elapsed() < DEFAULT_KEPT) {
         return Ok(known);
     }
-    let (since, found) = (
-        Instant::now(),
-        bucket.client().attributes(bucket.inode).await.if_there()?,
-    );
-    let Some(found) = found.filter(|it| it.rights.is_none_or(|may| may.read)) else {
+    let since = Instant::now();
+    let Some(found) = bucket.stat(bucket.inode).await?.filter(may_read) else {
         return Ok(None);
     };
     let default = if found.has_xattrs {

@@ -9,7 +9,8 @@ use s3s::{S3Result, s3_error};
 use super::bucket::{Bucket, Object};
 use super::error::{OrS3, is_gone};
 use super::key::{KEY_MAX_BYTES, Key, is_upload};
-use super::names::Sorted;
+use super::names::SortedNames;
+use super::record::may_read;
 
 pub(super) const PAGE_MAX: i32 = 1_000;
 
@@ -67,7 +68,7 @@ struct Level {
     /// Empty, or with a slash at its end.
     path: String,
     inode: InodeId,
-    names: Sorted,
+    names: SortedNames,
     next: usize,
 }
 
@@ -201,10 +202,7 @@ async fn attributes(bucket: &Bucket, items: &[(String, Item)]) -> Result<HashMap
 
 async fn describe(bucket: &Bucket, items: Vec<(String, Item)>) -> Result<Page> {
     let (mut files, mut page) = (attributes(bucket, &items).await?, Page::default());
-    let readable: Vec<_> = files
-        .values()
-        .filter(|it| it.rights.is_none_or(|may| may.read))
-        .collect();
+    let readable: Vec<_> = files.values().filter(|it| may_read(it)).collect();
     let mut records = HashMap::with_capacity(readable.len());
     for (attributes, record) in readable
         .iter()
@@ -240,12 +238,7 @@ pub(super) async fn page(bucket: &Bucket, query: &Query<'_>) -> S3Result<Page> {
     let Some(names) = names.filter(|_| query.limit > 0) else {
         return Ok(Page::default());
     };
-    let Some((top, _)) = bucket
-        .walk(&names)
-        .await
-        .if_there()?
-        .filter(|&(_, depth)| depth == names.len())
-    else {
+    let Some(top) = bucket.resolve(&names).await? else {
         return Ok(Page::default());
     };
     let mut walk = Walk {

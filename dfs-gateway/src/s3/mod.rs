@@ -32,8 +32,8 @@ use s3s::host::SingleDomain;
 use s3s::service::{S3Service, S3ServiceBuilder};
 use s3s::{S3, S3Request, S3Response, S3Result, dto, s3_error};
 
+use self::access::Authenticator;
 pub(crate) use self::access::Bearer;
-use self::access::Door;
 pub(crate) use self::bucket::Settings;
 use self::bucket::{Bucket, Store};
 pub(crate) use self::customer::{OF_SOURCE, OWN};
@@ -66,8 +66,8 @@ pub(crate) fn service(edge: &Arc<Edge>, settings: Settings, domain: Option<&str>
     config.xml_max_body_size = XML_MAX_BYTES;
     (config.post_object_max_file_size, config.form_max_fields_size) = (0, 0);
     builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
-    builder.set_auth(Door(Arc::clone(edge)));
-    builder.set_access(Door(Arc::clone(edge)));
+    builder.set_auth(Authenticator(Arc::clone(edge)));
+    builder.set_access(Authenticator(Arc::clone(edge)));
     if let Some(domain) = domain {
         builder.set_host(
             SingleDomain::new(domain).map_err(|error| io::Error::other(format!("domain {domain:?}: {error}")))?,

@@ -12,6 +12,7 @@ use lru::LruCache;
 use parking_lot::Mutex;
 
 use super::key::is_printable;
+use super::record::may_read;
 
 /// Of all cached directories. One directory may not need more.
 const MEMORY_BYTES: usize = 256 << 20;
@@ -26,11 +27,11 @@ pub(super) struct Name {
     pub(super) inode: InodeId,
 }
 
-pub(super) type Sorted = Arc<[Name]>;
+pub(super) type SortedNames = Arc<[Name]>;
 
 #[derive(Debug)]
 struct Cache {
-    all: LruCache<InodeId, (InodeVersion, Sorted, usize)>,
+    all: LruCache<InodeId, (InodeVersion, SortedNames, usize)>,
     bytes: usize,
 }
 
@@ -67,11 +68,8 @@ impl Directories {
     }
 
     /// Files and directories whose names can be keys.
-    pub(super) async fn sorted(&self, client: &Client, directory: &Attributes) -> Result<Sorted> {
-        let (version, may_list) = (
-            InodeVersion::from(directory),
-            directory.rights.is_none_or(|may| may.read),
-        );
+    pub(super) async fn sorted(&self, client: &Client, directory: &Attributes) -> Result<SortedNames> {
+        let (version, may_list) = (InodeVersion::from(directory), may_read(directory));
         let cached = || {
             self.cache
                 .lock()
@@ -108,7 +106,7 @@ impl Directories {
     }
 }
 
-async fn read(client: &Client, inode: InodeId) -> Result<(Sorted, usize)> {
+async fn read(client: &Client, inode: InodeId) -> Result<(SortedNames, usize)> {
     let (mut all, mut bytes, mut cookie) = (Vec::new(), 4 * OVERHEAD_BYTES, 0);
     loop {
         let read = NamespaceRead::ReadNames {

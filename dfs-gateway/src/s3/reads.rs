@@ -13,7 +13,7 @@ use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 use super::bucket::{Bucket, Object};
 use super::checksum::{Checksum, with_checksum};
 use super::customer::OWN;
-use super::encryption::Keyed;
+use super::encryption::CipherContext;
 use super::error::OrS3;
 use super::listing::PAGE_MAX;
 use super::record::time;
@@ -71,7 +71,7 @@ pub(super) fn check_version(version: Option<&str>) -> S3Result<()> {
 }
 
 fn parts_count(object: &Object) -> Option<i32> {
-    let parts = &object.record.digests_of(&object.attributes)?.parts;
+    let parts = &object.digests()?.parts;
     let count = parts.iter().fold(0_u32, |all, (count, _)| all.saturating_add(*count));
     i32::try_from(count).ok().filter(|&count| count > 0)
 }
@@ -79,11 +79,7 @@ fn parts_count(object: &Object) -> Option<i32> {
 fn range_of_part(object: &Object, number: i32) -> Option<Range<u64>> {
     let (mut before, mut start) = (u32::try_from(number).ok()?.checked_sub(1)?, 0_u64);
     let whole = [(1, object.size())];
-    let parts = object
-        .record
-        .digests_of(&object.attributes)
-        .map(|it| &it.parts[..])
-        .filter(|it| !it.is_empty());
+    let parts = object.digests().map(|it| &it.parts[..]).filter(|it| !it.is_empty());
     for &(count, size) in parts.unwrap_or(&whole) {
         start = start.checked_add(size.checked_mul(before.min(count).into())?)?;
         if before < count {
@@ -95,7 +91,7 @@ fn range_of_part(object: &Object, number: i32) -> Option<Range<u64>> {
 }
 
 fn checksum_of_part(object: &Object, number: i32) -> Option<Checksum> {
-    let digests = object.record.digests_of(&object.attributes)?;
+    let digests = object.digests()?;
     let value = digests
         .part_checksums
         .get(usize::try_from(number).ok()?.checked_sub(1)?)?;
@@ -104,11 +100,9 @@ fn checksum_of_part(object: &Object, number: i32) -> Option<Checksum> {
 
 /// A part has a value of its own, and the type of the whole.
 fn checksum_headers(object: &Object, part: Option<i32>) -> HeaderMap {
-    let whole = object
-        .record
-        .digests_of(&object.attributes)
-        .and_then(|it| it.checksum.as_ref());
-    let Some(whole) = whole else { return HeaderMap::new() };
+    let Some(whole) = object.digests().and_then(|it| it.checksum.as_ref()) else {
+        return HeaderMap::new();
+    };
     match part.filter(|_| parts_count(object).is_some()) {
         Some(number) => checksum_of_part(object, number)
             .iter()
@@ -217,7 +211,7 @@ fn headers(object: &Object, overrides: &[(&'static str, &Option<String>)], expir
 
 pub(super) async fn get(bucket: &Bucket, request: &S3Request<GetObjectInput>) -> S3Result<S3Response<GetObjectOutput>> {
     let (object, source) = bucket.source(&request.input.key).await?;
-    let (keyed, cipher) = Keyed::read(&object, &request.headers, OWN)?;
+    let (keyed, cipher) = CipherContext::read(&object, &request.headers, OWN)?;
     let (mut response, range) = respond!(&request.input, &object, keyed, GetObjectOutput);
     if let Some(mut source) = source {
         source.cipher = cipher;
@@ -231,7 +225,7 @@ pub(super) async fn head(
     request: &S3Request<HeadObjectInput>,
 ) -> S3Result<S3Response<HeadObjectOutput>> {
     let (_, object) = bucket.object(&request.input.key).await?;
-    let (keyed, _) = Keyed::read(&object, &request.headers, OWN)?;
+    let (keyed, _) = CipherContext::read(&object, &request.headers, OWN)?;
     Ok(respond!(&request.input, &object, keyed, HeadObjectOutput).0)
 }
 
@@ -243,7 +237,7 @@ pub(super) async fn attributes(
     let input = &request.input;
     check_version(input.version_id.as_deref())?;
     let (_, object) = bucket.object(&input.key).await?;
-    Keyed::read(&object, &request.headers, OWN)?;
+    CipherContext::read(&object, &request.headers, OWN)?;
     let wants = |name: &str| {
         input
             .object_attributes
@@ -252,8 +246,7 @@ pub(super) async fn attributes(
             .any(|it| it.trim() == name)
     };
     let checksum = object
-        .record
-        .digests_of(&object.attributes)
+        .digests()
         .and_then(|it| it.checksum.as_ref())
         .filter(|_| wants("Checksum"));
 

@@ -50,6 +50,10 @@ pub(super) fn stamp_of(attributes: &Attributes) -> Stamp {
         .map_or_else(Stamp::default, |file| stamp((file.data, file.versions.sum())))
 }
 
+pub(super) fn may_read(attributes: &Attributes) -> bool {
+    attributes.rights.is_none_or(|may| may.read)
+}
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Encryption {
@@ -116,12 +120,9 @@ impl Record {
         for (name, value) in headers {
             let mut value: String = value.as_bytes().iter().copied().map(char::from).collect();
             if name == "content-encoding" && value.contains("aws-chunked") {
-                value = value
-                    .split(',')
-                    .map(str::trim)
-                    .filter(|it| *it != "aws-chunked")
-                    .collect::<Vec<_>>()
-                    .join(", ");
+                let encodings = value.split(',').map(str::trim);
+                let kept: Vec<_> = encodings.filter(|it| *it != "aws-chunked").collect();
+                value = kept.join(", ");
             }
             let name = name.as_str();
             if name.starts_with("x-amz-meta-") || STORED_HEADERS.contains(&name) && !value.is_empty() {
@@ -198,11 +199,11 @@ pub(super) fn time(time: dfs_common::Timestamp) -> s3s::dto::Timestamp {
 }
 
 /// `None`: the inode has none.
-pub(super) type Found = Option<Arc<Record>>;
+pub(super) type OptionalRecord = Option<Arc<Record>>;
 
 /// Records by the version of their inode, so none is ever out of date.
 #[derive(Debug)]
-pub(super) struct Records(Mutex<LruCache<(InodeId, u64, i64), Found>>);
+pub(super) struct Records(Mutex<LruCache<(InodeId, u64, i64), OptionalRecord>>);
 
 impl Records {
     pub(super) fn new() -> Self {
@@ -210,7 +211,7 @@ impl Records {
     }
 
     /// The caller must have checked that the user may read these inodes.
-    pub(super) async fn of(&self, client: &Client, all: &[&Attributes]) -> Result<Vec<Result<Found>>> {
+    pub(super) async fn of(&self, client: &Client, all: &[&Attributes]) -> Result<Vec<Result<OptionalRecord>>> {
         let key = |it: &Attributes| (it.inode, it.change, it.ctime.nanos);
         let cached = |it: &&Attributes| {
             if it.has_xattrs {
@@ -252,8 +253,8 @@ impl Records {
             .collect())
     }
 
-    pub(super) async fn of_one(&self, client: &Client, attributes: &Attributes) -> Result<Found> {
-        if attributes.rights.is_some_and(|may| !may.read) {
+    pub(super) async fn of_one(&self, client: &Client, attributes: &Attributes) -> Result<OptionalRecord> {
+        if !may_read(attributes) {
             // The group refuses that, and records the refusal.
             client.get_xattr(attributes.inode, RECORD).await?;
             return Err(ErrorCode::AccessDenied.into());

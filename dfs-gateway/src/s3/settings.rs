@@ -1,14 +1,13 @@
 //! Settings of buckets and uploads: extended attributes with JSON.
 
 use dfs_client::Client;
-use dfs_common::wire::transaction::Action;
 use dfs_common::{ErrorCode, InodeId, ValidName};
 use s3s::dto::CORSRule;
 use s3s::{S3Result, s3_error};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::bucket::{Bucket, step};
+use super::bucket::{Bucket, set_xattr};
 use super::error::OrS3;
 
 pub(super) const CORS: &[u8] = b"user.s3.cors";
@@ -28,16 +27,7 @@ pub(super) async fn setting<T: DeserializeOwned>(client: &Client, bucket: InodeI
 pub(super) async fn set<T: Serialize>(bucket: &Bucket, name: &[u8], value: Option<T>) -> S3Result<()> {
     let value = value.and_then(|value| serde_json::to_vec(&value).ok());
     bucket
-        .commit(
-            Vec::new(),
-            vec![step(
-                &[],
-                Action::SetXattr {
-                    name: name.to_vec(),
-                    value,
-                },
-            )],
-        )
+        .commit(Vec::new(), vec![set_xattr(&[], name, value)])
         .await
         .or_s3()
 }

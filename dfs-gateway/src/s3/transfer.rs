@@ -36,14 +36,14 @@ pub(super) const CALLER: Caller = Caller {
 const PIECE: u64 = MAX_IO_SIZE_BYTES as u64;
 
 /// Computes the MD5 and one other checksum of a content, and encrypts it if there is a cipher.
-pub(super) struct Hashing {
+pub(super) struct Digester {
     md5: Md5,
     cipher: Option<Cipher>,
     offset: u64,
     other: Option<(Algorithm, ChecksumHasher)>,
 }
 
-impl Hashing {
+impl Digester {
     pub(super) fn new(algorithm: Option<Algorithm>, cipher: Option<Cipher>) -> Self {
         Self {
             cipher,
@@ -152,7 +152,7 @@ impl Upload {
         otherwise: Option<Algorithm>,
         cipher: Option<Cipher>,
     ) -> S3Result<Digests> {
-        let (mut hashing, mut left) = (Hashing::new(self.algorithm.or(otherwise), cipher), self.length);
+        let (mut hashing, mut left) = (Digester::new(self.algorithm.or(otherwise), cipher), self.length);
         let wrong_length = || s3_error!(IncompleteBody, "The body does not have the stated length");
         while let Some(body) = &mut self.body
             && let Some(bytes) = body.next().await
@@ -208,32 +208,22 @@ impl Drop for Source {
 
 impl Source {
     pub(super) async fn open(visitor: &Arc<Visitor>, inode: InodeId) -> Result<Self> {
-        let (attributes, handle, _) = visitor
-            .client
-            .open(
-                inode,
-                OpenMode {
-                    read: true,
-                    ..OpenMode::default()
-                },
-            )
-            .await?;
+        let mode = OpenMode {
+            read: true,
+            ..OpenMode::default()
+        };
+        let (attributes, handle, _) = visitor.client.open(inode, mode).await?;
         let source = Self {
             visitor: Arc::clone(visitor),
             handle,
             attributes,
             cipher: None,
         };
-        visitor
-            .client
-            .report_open(
-                Caller {
-                    uid: visitor.identity.uid,
-                    ..CALLER
-                },
-                &source.attributes,
-            )
-            .await?;
+        let caller = Caller {
+            uid: visitor.identity.uid,
+            ..CALLER
+        };
+        visitor.client.report_open(caller, &source.attributes).await?;
         Ok(source)
     }
 
@@ -257,7 +247,7 @@ impl Source {
         &self,
         mut range: Range<u64>,
         staged: &mut Staged,
-        mut hashing: Option<&mut Hashing>,
+        mut hashing: Option<&mut Digester>,
     ) -> Result<()> {
         while !range.is_empty() {
             let mut bytes = self.read(&mut range).await?;
@@ -278,7 +268,7 @@ impl Source {
             self.read(&mut range).await?
         };
         if range.is_empty() {
-            return Ok(s3s::Body::from(Bytes::from_owner(Kept {
+            return Ok(s3s::Body::from(Bytes::from_owner(CountedBytes {
                 bytes: first,
                 _room: room,
             }))
@@ -305,12 +295,12 @@ impl Source {
 }
 
 /// Bytes that count against the gateway's memory until they are sent.
-struct Kept {
+struct CountedBytes {
     bytes: Bytes,
     _room: crate::edge::Room,
 }
 
-impl AsRef<[u8]> for Kept {
+impl AsRef<[u8]> for CountedBytes {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }

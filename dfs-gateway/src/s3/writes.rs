@@ -14,16 +14,16 @@ use s3s::dto::{
 };
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
-use super::bucket::{ATTEMPTS, Bucket, Object, Publication, step};
+use super::bucket::{ATTEMPTS, Bucket, Object, Publication, prune, set_xattr, step};
 use super::checksum::Algorithm;
 use super::customer::{Cipher, OF_SOURCE};
-use super::encryption::Keyed;
+use super::encryption::CipherContext;
 use super::error::{OrS3, keeps_changing};
 use super::key::{Key, SNAPSHOTS};
 use super::reads::{Conditions, check_version};
 use super::record::{self, Digests, Encryption, IMPLICIT, RECORD, Record, made_up_etag, stamp_of, time};
 use super::tags::Tags;
-use super::transfer::{CALLER, Hashing, Source, Upload};
+use super::transfer::{CALLER, Digester, Source, Upload};
 
 const REMOVED_MAX: usize = 1_000;
 const REMOVED_TOGETHER: usize = 32;
@@ -59,12 +59,10 @@ pub(super) async fn put(
     mut request: S3Request<PutObjectInput>,
 ) -> S3Result<S3Response<PutObjectOutput>> {
     let body = request.input.body.take();
-    let (key, record, upload) = (
-        Key::parse(&request.input.key)?,
-        Record::of_request(&request.headers)?,
-        Upload::new(&request, body)?,
-    );
-    let keyed = Keyed::wanted(bucket, &request.headers)
+    let key = Key::parse(&request.input.key)?;
+    let mut record = Record::of_request(&request.headers)?;
+    let upload = Upload::new(&request, body)?;
+    let keyed = CipherContext::wanted(bucket, &request.headers)
         .await?
         .of_parts([(upload.length, 0)]);
     let mut staged = stage(bucket, &key, upload.length).await?;
@@ -77,24 +75,13 @@ pub(super) async fn put(
     response
         .headers
         .extend(digests.checksum.iter().flat_map(super::checksum::Checksum::headers));
-    let (if_match, if_none_match) = (request.input.if_match.as_ref(), request.input.if_none_match.as_ref());
-    bucket
-        .publish(
-            &key,
-            Publication {
-                if_match,
-                if_none_match,
-                ..of_staged(
-                    staged.as_ref(),
-                    Record {
-                        digests,
-                        encryption: keyed.encryption,
-                        ..record
-                    },
-                )
-            },
-        )
-        .await?;
+    (record.digests, record.encryption) = (digests, keyed.encryption);
+    let what = Publication {
+        if_match: request.input.if_match.as_ref(),
+        if_none_match: request.input.if_none_match.as_ref(),
+        ..of_staged(staged.as_ref(), record)
+    };
+    bucket.publish(&key, what).await?;
     Ok(response)
 }
 
@@ -113,7 +100,7 @@ pub(super) async fn open_source(
     };
     check_version(version_id.as_deref())?;
     let (object, mut source) = bucket.open(name).await?.source(key).await?;
-    let (_, cipher) = Keyed::read(&object, headers, OF_SOURCE)?;
+    let (_, cipher) = CipherContext::read(&object, headers, OF_SOURCE)?;
     if let Some(source) = &mut source {
         source.cipher = cipher;
     }
@@ -139,11 +126,7 @@ async fn fill(
     algorithm: Option<Algorithm>,
     cipher: Option<Cipher>,
 ) -> dfs_common::Result<Digests> {
-    let known = object
-        .record
-        .digests_of(&object.attributes)
-        .cloned()
-        .unwrap_or_default();
+    let known = object.digests().cloned().unwrap_or_default();
     let has_checksum = algorithm.is_none() || algorithm == known.checksum.as_ref().map(|it| it.0);
     let is_plain = cipher.is_none() && source.cipher.is_none();
     if has_checksum
@@ -159,7 +142,7 @@ async fn fill(
             Digests::default()
         });
     }
-    let mut hashing = Hashing::new(algorithm.or(known.checksum.map(|it| it.0)), cipher);
+    let mut hashing = Digester::new(algorithm.or(known.checksum.map(|it| it.0)), cipher);
     source.copy(0..object.size(), staged, Some(&mut hashing)).await?;
     staged.prepare().await?;
     Ok(hashing.finish())
@@ -205,7 +188,7 @@ pub(super) async fn copy(
         condition(&request.headers, "if-none-match")?,
     );
     let (object, source) = open_source(bucket, (&input.copy_source, &request.headers), &conditions).await?;
-    let keyed = Keyed::wanted(bucket, &request.headers)
+    let keyed = CipherContext::wanted(bucket, &request.headers)
         .await?
         .of_parts([(object.size(), 0)]);
     let has_cipher = keyed.sealed().is_some() || matches!(object.record.encryption, Some(Encryption::Customer(_)));
@@ -235,16 +218,12 @@ pub(super) async fn copy(
         object.etag()
     } else {
         let mut staged = stage(bucket, &key, object.size()).await?;
-        let algorithm = input
-            .checksum_algorithm
-            .as_ref()
-            .map(|it| Algorithm::named(it.as_str()))
-            .transpose()?;
+        let algorithm = Algorithm::asked_for(input.checksum_algorithm.as_ref())?;
         record.digests = match staged.as_mut().zip(source.as_ref()) {
             Some((staged, source)) => fill(bucket, staged, (&object, source), algorithm, keyed.cipher()?)
                 .await
                 .or_s3()?,
-            None => Hashing::new(algorithm, keyed.cipher()?).finish(),
+            None => Digester::new(algorithm, keyed.cipher()?).finish(),
         };
         let what = Publication {
             if_match: if_match.as_ref(),
@@ -294,14 +273,6 @@ pub(super) async fn remove(bucket: &Bucket, which: &ObjectIdentifier) -> S3Resul
         return Err(s3_error!(AccessDenied, "A snapshot is read-only"));
     }
     let is_conditional = which.e_tag.is_some() || which.size.is_some() || which.last_modified_time.is_some();
-    let prune = |depth| {
-        step(
-            &key.names[..depth],
-            Action::Prune {
-                mark: IMPLICIT.to_vec(),
-            },
-        )
-    };
     for _ in 0..ATTEMPTS {
         let (mut guards, mut steps) = (Vec::new(), Vec::new());
         if is_conditional {
@@ -315,19 +286,11 @@ pub(super) async fn remove(bucket: &Bucket, which: &ObjectIdentifier) -> S3Resul
             steps.push(step(&key.names, Action::RemoveIfThere));
         } else if let Some(guard) = removable_directory(bucket, &key).await? {
             guards.push(guard);
-            let changes = [(RECORD, None), (IMPLICIT, Some(Vec::new()))];
-            steps.extend(changes.map(|(name, value)| {
-                step(
-                    &key.names,
-                    Action::SetXattr {
-                        name: name.to_vec(),
-                        value,
-                    },
-                )
-            }));
-            steps.push(prune(key.names.len()));
+            steps.push(set_xattr(&key.names, RECORD, None));
+            steps.push(set_xattr(&key.names, IMPLICIT, Some(Vec::new())));
+            steps.push(prune(&key.names));
         }
-        steps.extend((1..key.names.len()).rev().map(prune));
+        steps.extend((1..key.names.len()).rev().map(|depth| prune(&key.names[..depth])));
         match bucket.commit(guards, steps).await {
             Err(error) if error.code == ErrorCode::ConditionFailed => {}
             done => return done.if_there().map(drop),
@@ -338,21 +301,10 @@ pub(super) async fn remove(bucket: &Bucket, which: &ObjectIdentifier) -> S3Resul
 
 /// A directory of a mount is left as it is, unless it is empty.
 async fn removable_directory(bucket: &Bucket, key: &Key) -> S3Result<Option<Guard>> {
-    let Some((inode, _)) = bucket
-        .walk(&key.names)
-        .await
-        .if_there()?
-        .filter(|&(_, depth)| depth == key.names.len())
-    else {
+    let Some(inode) = bucket.resolve(&key.names).await? else {
         return Ok(None);
     };
-    let Some(found) = bucket
-        .client()
-        .attributes(inode)
-        .await
-        .if_there()?
-        .filter(|it| it.kind == FileKind::Directory)
-    else {
+    let Some(found) = bucket.stat(inode).await?.filter(|it| it.kind == FileKind::Directory) else {
         return Ok(None);
     };
     let is_removable = found.length_bytes == 0 || bucket.find(key).await?.is_some();

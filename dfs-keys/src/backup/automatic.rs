@@ -11,7 +11,7 @@ use dfs_common::wire::keys::{KeyEvent, KeyResponse};
 use tracing::warn;
 
 use super::file::{Backup, Header};
-use super::known::Automatic;
+use super::known::AutomaticState;
 use crate::error::KeyError;
 use crate::service::KeyService;
 use crate::updates::Requester;
@@ -33,7 +33,7 @@ pub(crate) async fn run(service: Arc<KeyService>) {
     let (mut changes, mut saved) = (service.vault.clone(), None);
     loop {
         let vault = Arc::clone(&changes.borrow_and_update());
-        let revoked = service.reporter.validity.lock().as_ref().map(|it| it.revoked.clone());
+        let revoked = service.reporter.revoked();
         let state = Some((vault.revision, revoked, service.reporter.addresses()));
         let is_ready = service.is_up_to_date() && service.master_of(&vault).is_some();
         if let Some(plan) = vault.backup_plan.as_ref().filter(|_| is_ready) {
@@ -60,7 +60,7 @@ enum Need {
 
 impl KeyService {
     fn note_automatic(&self, outcome: Result<Option<Header>>) {
-        self.backups.automatic.send_modify(|Automatic { written, fault }| {
+        self.backups.automatic.send_modify(|AutomaticState { written, fault }| {
             let before = std::mem::replace(fault, outcome.as_ref().err().map(|error| error.detail.clone()));
             match outcome {
                 Ok(header) => *written = header.or(written.take()),
@@ -123,15 +123,12 @@ impl KeyService {
         let change = |vault: &Vault| {
             // The files that stay behind still open what they have.
             let left = vault.backup_plan.as_ref().filter(|old| !is_same(old)).map(|old| {
-                let place = format!("keys:{}", old.directory);
-                Change::Backup(
-                    place.clone(),
-                    Some(BackupRecord {
-                        place,
-                        at: self.now(),
-                        covers: self.backups.written(vault).map(|it| it.covers).unwrap_or_default(),
-                    }),
-                )
+                let record = BackupRecord {
+                    place: format!("keys:{}", old.directory),
+                    at: self.now(),
+                    covers: self.backups.written(vault).map(|it| it.covers).unwrap_or_default(),
+                };
+                Change::Backup(record.place.clone(), Some(record))
             });
             let resumed = directory.map(|directory| Change::Backup(format!("keys:{directory}"), None));
             let changes = left
@@ -143,7 +140,7 @@ impl KeyService {
         let answer = self.once(by.1, change).await?;
         if let Some(plan) = &plan {
             let mut automatic = self.backups.automatic.subscribe();
-            let is_written = |it: &Automatic| it.written.as_ref().is_some_and(|it| it.lock == plan.lock);
+            let is_written = |it: &AutomaticState| it.written.as_ref().is_some_and(|it| it.lock == plan.lock);
             let _ = tokio::time::timeout(SLOW, automatic.wait_for(is_written)).await;
         }
         Ok(answer)

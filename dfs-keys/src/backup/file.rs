@@ -83,7 +83,8 @@ pub struct Backup {
 }
 
 /// What the passphrase or the custodians open.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, derive_more::Debug)]
+#[debug("Contents(..)")]
 pub struct Contents {
     pub meta: Addresses,
     pub key_servers: Addresses,
@@ -94,12 +95,6 @@ pub struct Contents {
     pub(super) authority_key: String,
     pub(super) master_key: [u8; 32],
     pub(super) vault: Vec<Change>,
-}
-
-impl std::fmt::Debug for Contents {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Contents(..)")
-    }
 }
 
 impl Drop for Contents {

@@ -20,7 +20,7 @@ const AUTOMATIC_WAIT: Duration = Duration::from_secs(1);
 
 /// This server's automatic backup.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Automatic {
+pub(super) struct AutomaticState {
     pub(super) written: Option<Header>,
     pub(super) fault: Option<String>,
 }
@@ -28,7 +28,7 @@ pub(super) struct Automatic {
 #[derive(Debug)]
 pub(crate) struct Backups {
     pub(crate) credentials: PathBuf,
-    pub(super) automatic: watch::Sender<Automatic>,
+    pub(super) automatic: watch::Sender<AutomaticState>,
     pub(super) fetched: Mutex<VecDeque<(UpdateId, Vec<u8>)>>,
     turns: Mutex<BTreeMap<PathBuf, Arc<Mutex<()>>>>,
 }
@@ -76,7 +76,7 @@ impl Backups {
 
     pub(crate) async fn await_automatic(&self, vault: &Vault, id: VolumeId, version: KekVersion) {
         let mut automatic = self.automatic.subscribe();
-        let is_settled = |it: &Automatic| {
+        let is_settled = |it: &AutomaticState| {
             it.fault.is_some()
                 || it
                     .written

@@ -37,13 +37,7 @@ impl KeyService {
         let contents = Contents {
             meta,
             key_servers,
-            revoked: self
-                .reporter
-                .validity
-                .lock()
-                .as_ref()
-                .map(|it| it.revoked.clone())
-                .unwrap_or_default(),
+            revoked: self.reporter.revoked().unwrap_or_default(),
             has_files_key: self.ring.has(VolumeId::DEFAULT, KekVersion::FILES_KEY),
             authority: self.authority.certificate_pem().to_owned(),
             authority_key: self.authority.expose_key().to_string(),
@@ -118,9 +112,6 @@ impl KeyService {
         self.metadata
             .record(by, KeyEvent::Backup(format!("forgotten at {place}")))
             .await?;
-        self.once(by.1, |_| {
-            Ok((vec![Change::Backup(place.clone(), None)], KeyResponse::Done))
-        })
-        .await
+        self.apply_once(by.1, vec![Change::Backup(place, None)]).await
     }
 }

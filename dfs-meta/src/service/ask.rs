@@ -6,7 +6,7 @@ use dfs_common::wire::meta::{Heartbeat, KeepAlive, KeepAliveAnswer, MetaResponse
 use dfs_common::{ChainId, Epoch, Incarnation, InodeId, NodeName, Result, SessionId, StorageId};
 use tokio::sync::oneshot;
 
-use super::leader::{Bystanders, Heard, Revision, SoftStatus};
+use super::leader::{Bystanders, Revision, SessionReport, SoftStatus};
 
 /// Requests that may wait for the owner. It answers each within microseconds, so a full queue means
 /// that the owner is stuck.
@@ -47,7 +47,7 @@ pub(super) enum Ask {
     SessionOpened(NodeName, SessionId, oneshot::Sender<()>),
     SessionsEnded(Vec<SessionId>, oneshot::Sender<()>),
     ExpiredSessions(oneshot::Sender<Vec<SessionId>>),
-    Sessions(oneshot::Sender<BTreeMap<SessionId, Heard>>),
+    Sessions(oneshot::Sender<BTreeMap<SessionId, SessionReport>>),
     /// Which of these unlinked inodes can be purged: no live session can have them open, and no
     /// storage node serves an ended session that had.
     Purgeable(Vec<InodeId>, Bystanders, oneshot::Sender<Purgeable>),

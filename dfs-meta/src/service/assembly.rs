@@ -18,23 +18,14 @@ use super::audit::opens::Opens;
 use super::audit::witness::Witness;
 use super::clock::Clock;
 use super::cluster::reports::Reports;
-use super::grants::leases::Caching;
+use super::grants::leases::TermLeases;
 use super::grants::lock_queue::LockQueue;
 use super::grants::silences::Silences;
 use super::owner::{Nodes, Owner};
-use super::shared::{Applied, LongReads, Shared, StorageCaller};
-use super::tasks;
-use super::tasks::access::Access;
-use super::tasks::audit::{Checkpoints, RecordOpens, Refusals};
-use super::tasks::bans::Bans;
-use super::tasks::deaths::Deaths;
-use super::tasks::expire::Expire;
-use super::tasks::health::WatchHealth;
-use super::tasks::nodes::{Grow, Retire};
-use super::tasks::purge::Purge;
-use super::tasks::snapshots::Snapshots;
-use super::tasks::sweep::Sweep;
-use super::tasks::trash::EmptyTrash;
+use super::shared::{AppliedState, LongReads, Shared, StorageCaller};
+use super::tasks::{
+    self, Spawner, access, audit, bans, deaths, expire, health, nodes, purge, removals, snapshots, sweep, trash,
+};
 
 /// The parts from which [`assemble`] builds the service.
 pub(super) struct Parts {
@@ -42,7 +33,7 @@ pub(super) struct Parts {
     pub(super) me: MetaId,
     pub(super) clock: Arc<Clock>,
     pub(super) consensus: Arc<dyn Consensus>,
-    pub(super) state: Arc<Applied>,
+    pub(super) state: Arc<AppliedState>,
     pub(super) long_reads: LongReads,
     pub(super) routing: watch::Receiver<Arc<RoutingTable>>,
     pub(super) storage: Arc<dyn StorageCaller>,
@@ -75,7 +66,7 @@ pub(super) fn assemble(parts: Parts, nodes: Nodes, tasks: &TaskTracker, shutdown
         losses: Mutex::default(),
         outvoted: Mutex::default(),
         credentials: parts.credentials,
-        caching: Caching::new(),
+        caching: TermLeases::new(),
         snapshot_turn: tokio::sync::Mutex::new(()),
         silences: Silences::default(),
         lock_waits: Mutex::default(),
@@ -101,24 +92,31 @@ pub(super) fn assemble(parts: Parts, nodes: Nodes, tasks: &TaskTracker, shutdown
         witness: parts.witness,
         key_reports: parts.key_reports.into(),
     });
-    tasks::spawn(tasks, Owner { asks, usage, nodes }, &shared, shutdown);
-    tasks::spawn(tasks, Expire, &shared, shutdown);
-    tasks::spawn(tasks, Access, &shared, shutdown);
-    tasks::spawn(tasks, Purge, &shared, shutdown);
-    tasks::spawn(tasks, Sweep, &shared, shutdown);
-    tasks::spawn(tasks, EmptyTrash, &shared, shutdown);
-    tasks::spawn(tasks, Snapshots::default(), &shared, shutdown);
-    tasks::spawn(tasks, Refusals, &shared, shutdown);
-    tasks::spawn(tasks, RecordOpens, &shared, shutdown);
-    tasks::spawn(tasks, Checkpoints, &shared, shutdown);
+    let leader = Owner { asks, usage, nodes }.run(Arc::clone(&shared), shutdown.clone());
+    tasks::spawn(tasks, "leader", leader);
+    let spawner = Spawner {
+        tasks,
+        shared: &shared,
+        shutdown,
+    };
+    spawner.spawn("expire", expire::run);
+    spawner.spawn("access", access::run);
+    spawner.spawn("purge", purge::run);
+    spawner.spawn("removals", removals::run);
+    spawner.spawn("sweep", sweep::run);
+    spawner.spawn("trash", trash::run);
+    spawner.spawn("snapshots", snapshots::run);
+    spawner.spawn("refusals", audit::record_refusals);
+    spawner.spawn("opens", audit::record_opens);
+    spawner.spawn("checkpoints", audit::make_checkpoints);
     if shared.byzantine.is_some() {
-        tasks::spawn(tasks, Bans, &shared, shutdown);
+        spawner.spawn("bans", bans::run);
     }
     if nodes == Nodes::Supervised {
-        tasks::spawn(tasks, Deaths, &shared, shutdown);
-        tasks::spawn(tasks, Grow, &shared, shutdown);
-        tasks::spawn(tasks, Retire, &shared, shutdown);
-        tasks::spawn(tasks, WatchHealth, &shared, shutdown);
+        spawner.spawn("deaths", deaths::run);
+        spawner.spawn("growth", nodes::grow_tables);
+        spawner.spawn("retirement", nodes::remove_retired);
+        spawner.spawn("health", health::run);
     }
     shared
 }

@@ -27,6 +27,7 @@ pub(super) enum Chore {
     ReleaseBases(Option<(BaseId, InodeId)>, Vec<(BaseId, InodeId)>),
     Ban(Ban),
     Sweep(dfs_namespace::Abandoned),
+    Remove(InodeId, Vec<InodeId>),
 }
 
 impl Shared {

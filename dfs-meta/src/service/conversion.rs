@@ -7,7 +7,7 @@ use tracing::info;
 
 use super::data_directory::DataDirectory;
 use super::error::StartError;
-use super::shared::Applied;
+use super::shared::AppliedState;
 
 /// If the directory has the log of the other mode, begins this one's with the frozen state. A crash
 /// before the old log is gone only repeats that.
@@ -15,7 +15,7 @@ pub(super) fn convert(
     data: &DataDirectory,
     mode: Mode,
     options: &RaftOptions,
-    (state, machine): (&Applied, &dyn StateMachine),
+    (state, machine): (&AppliedState, &dyn StateMachine),
 ) -> Result<(), StartError> {
     let before = data.consensus(if mode == Mode::Raft {
         Mode::Byzantine

@@ -185,6 +185,7 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
         MetaRequest::Lost { ago_ms, what } => Ok(super::cluster::losses::note(shared, peer, ago_ms, &what)),
         MetaRequest::Outvoted(what) => chains::outvoted(shared, peer, what),
         MetaRequest::Upgrade(request) => super::cluster::upgrade::answer(shared, peer, request).await,
+        MetaRequest::Removals => volumes::removals(shared).await,
         MetaRequest::Feeds => events::feeds(shared).await,
         MetaRequest::Transaction(request) => super::files::transactions::answer(shared, request, time).await,
         MetaRequest::Gateway(request) => super::access::gateways::answer(shared, request).await,

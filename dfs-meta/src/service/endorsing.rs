@@ -37,7 +37,7 @@ impl Drop for Proposal {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Endorsing {
+pub(super) struct Endorsements {
     /// By their commands.
     proposals: BTreeMap<Vec<u8>, Proposal>,
     /// Since when nodes have come or gone without a pause.
@@ -45,7 +45,7 @@ pub(super) struct Endorsing {
     settling: Option<Proposal>,
 }
 
-impl Endorsing {
+impl Endorsements {
     pub(super) fn submit(
         &mut self,
         shared: &Arc<Shared>,

@@ -101,8 +101,4 @@ pub(super) struct Stopped {
     pub(super) why: String,
 }
 
-impl Reason for Stopped {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::Poisoned
-    }
-}
+dfs_common::error_code!(Stopped => Poisoned);

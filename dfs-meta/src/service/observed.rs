@@ -9,28 +9,28 @@ use dfs_common::{MetaId, RoutingTable, codec};
 use tokio::sync::watch;
 
 use super::clock::Clock;
-use super::shared::Applied;
-use dfs_consensus::{MachineError, Mode, Replaced, RowSink, RowSource, StateMachine};
+use super::shared::AppliedState;
+use dfs_consensus::{MachineError, Mode, RequiredIssues, RowSink, RowSource, StateMachine};
 use dfs_namespace::command::Command;
 
 #[derive(Debug)]
-pub(super) struct Observed {
-    state: Arc<Applied>,
+pub(super) struct MetaMachine {
+    state: Arc<AppliedState>,
     clock: Arc<Clock>,
     members: BTreeMap<MetaId, SocketAddr>,
     mode: Mode,
-    replaced: Replaced,
+    replaced: RequiredIssues,
     routing: watch::Sender<Arc<RoutingTable>>,
     /// It gets every table, so that all servers describe a change with the same bytes.
     pub(super) routes: Arc<super::cluster::routes::Routes>,
 }
 
-impl Observed {
+impl MetaMachine {
     pub(super) fn new(
-        state: Arc<Applied>,
+        state: Arc<AppliedState>,
         clock: Arc<Clock>,
         (mode, members): (Mode, BTreeMap<MetaId, SocketAddr>),
-        replaced: Replaced,
+        replaced: RequiredIssues,
     ) -> Self {
         let observed = Self {
             state,
@@ -79,7 +79,7 @@ impl Observed {
     }
 }
 
-impl StateMachine for Observed {
+impl StateMachine for MetaMachine {
     fn apply(&self, commands: &[&[u8]], position: &[u8]) -> Result<Vec<Vec<u8>>, MachineError> {
         // Bytes that do not decode come from another version of this program. If this server
         // skipped a command that others apply, their states would differ. So it stops.

@@ -10,9 +10,7 @@ use std::time::Duration;
 
 use dfs_common::wire::meta::{Heartbeat, HeartbeatAnswer, KeepAlive, KeepAliveAnswer, MetaResponse};
 use dfs_common::wire::namespace::StatFs;
-use dfs_common::{
-    ChainId, Epoch, ErrorCode, InodeId, MemberState, NodeName, Reason, Rest, Result, RoutingTable, StorageId,
-};
+use dfs_common::{ChainId, Epoch, ErrorCode, InodeId, MemberState, NodeName, Rest, Result, RoutingTable, StorageId};
 use dfs_net::BoxFuture;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
@@ -22,10 +20,9 @@ use tracing::{error, info, warn};
 use super::ask::{Ask, Purgeable};
 use super::clock::Moment;
 use super::leader::{
-    Bystanders, Fence, Leader, Leases, Moves, Quorum, Sessions, Survey, Trusted, Turns, Weights, stat_fs,
+    Bystanders, Fence, Leader, Leases, Moves, Quorum, Sessions, Survey, TrustedStores, Turns, Weights, stat_fs,
 };
-use super::shared::{Applied, Shared};
-use super::tasks::Task;
+use super::shared::{AppliedState, Shared};
 use dfs_chain::complete_reports;
 use dfs_consensus::Leadership;
 use dfs_namespace::command::{ClusterEvent, CommandKind};
@@ -89,15 +86,11 @@ enum ResyncRefusal {
     TooMany,
 }
 
-impl Reason for ResyncRefusal {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::NoChain(_) | Self::OtherEpoch { .. } | Self::NotSyncing { .. } => ErrorCode::StaleEpoch,
-            Self::NotTail { .. } => ErrorCode::Unauthorized,
-            Self::TooMany => ErrorCode::Overloaded,
-        }
-    }
-}
+dfs_common::error_code!(ResyncRefusal {
+    NoChain | OtherEpoch | NotSyncing => StaleEpoch,
+    NotTail => Unauthorized,
+    TooMany => Overloaded,
+});
 
 /// What a report about the end of a resync means.
 enum Resync {
@@ -123,15 +116,13 @@ struct Term {
     next_survey: Moment,
     next_rests: Moment,
     proposing: Option<Proposal>,
-    endorsing: super::endorsing::Endorsing,
+    endorsing: super::endorsing::Endorsements,
     /// Callers whose events are in the proposal in flight.
     waiting_replies: Vec<oneshot::Sender<Result<()>>>,
 }
 
-impl Task for Owner {
-    const NAME: &'static str = "leader";
-
-    async fn run(mut self, shared: Arc<Shared>, shutdown: CancellationToken) {
+impl Owner {
+    pub(super) async fn run(mut self, shared: Arc<Shared>, shutdown: CancellationToken) {
         let mut leadership = shared.consensus.leadership();
         let mut routing = shared.routing.clone();
         let mut tick = tokio::time::interval(TICK);
@@ -196,9 +187,7 @@ impl Task for Owner {
             }
         }
     }
-}
 
-impl Owner {
     fn publish_usage(&self, leader: &Leader, routing: &RoutingTable) {
         let usage = stat_fs(
             routing,
@@ -207,11 +196,8 @@ impl Owner {
                 .disks()
                 .filter(|(node, _)| routing.nodes.contains_key(node)),
         );
-        self.usage.send_if_modified(|current| {
-            let changed = *current != usage;
-            *current = usage;
-            changed
-        });
+        self.usage
+            .send_if_modified(|current| std::mem::replace(current, usage) != usage);
     }
 }
 
@@ -227,7 +213,7 @@ async fn follow(term: &mut Option<Term>, leadership: Leadership, shared: &Arc<Sh
         info!(term = leadership.term, "this metadata server no longer leads");
         return;
     };
-    let sessions = match shared.blocking(Applied::sessions).await {
+    let sessions = match shared.blocking(AppliedState::sessions).await {
         Ok(sessions) => sessions,
         Err(e) => {
             // Expiry and purge would be wrong without them. The next tick tries again.
@@ -248,7 +234,7 @@ async fn follow(term: &mut Option<Term>, leadership: Leadership, shared: &Arc<Sh
             weights: Weights::default(),
             sessions: Sessions::new(now, sessions.into_iter().map(|info| info.session)),
             fence: Fence::default(),
-            trusted: Trusted::default(),
+            trusted: TrustedStores::default(),
         },
         listed: None,
         resyncs: Vec::new(),
@@ -259,7 +245,7 @@ async fn follow(term: &mut Option<Term>, leadership: Leadership, shared: &Arc<Sh
         next_survey: now,
         next_rests: now,
         proposing: None,
-        endorsing: super::endorsing::Endorsing::default(),
+        endorsing: super::endorsing::Endorsements::default(),
         waiting_replies: Vec::new(),
     });
 }
@@ -500,19 +486,13 @@ impl Term {
         (chain, epoch): (ChainId, Epoch),
         node: StorageId,
     ) -> Result<Resync> {
-        let Some(info) = routing.chain(chain) else {
-            return Err(ResyncRefusal::NoChain(chain).into());
-        };
+        let info = routing.chain(chain).ok_or(ResyncRefusal::NoChain(chain))?;
         if info.epoch != epoch {
             return if info.epoch > epoch && info.state_of(node) == Some(MemberState::Serving) {
                 Ok(Resync::AlreadyRecorded)
             } else {
-                Err(ResyncRefusal::OtherEpoch {
-                    chain,
-                    now: info.epoch,
-                    epoch,
-                }
-                .into())
+                let now = info.epoch;
+                Err(ResyncRefusal::OtherEpoch { chain, now, epoch }.into())
             };
         }
         if info.tail() != Some(from) {

@@ -144,7 +144,7 @@ pub(crate) fn properties(request: &MetaRequest) -> Properties {
         R::KeyServers | R::MovedServers => from(Senders::Members, "find the servers"),
 
         R::Status => from(Senders::HostsAndNodes, STATUS),
-        R::Sessions | R::Leases { .. } | R::Volumes | R::Quotas { .. } | R::Health(HealthRequest::Events { .. }) => from(Hosts, STATUS),
+        R::Sessions | R::Leases { .. } | R::Volumes | R::Removals | R::Quotas { .. } | R::Health(HealthRequest::Events { .. }) => from(Hosts, STATUS),
         R::Snapshots(_) => from(Hosts, "run commands about snapshots").short(0).pages(1),
         R::Conflicts { .. } => from(Hosts, CONFLICTS).pages(1),
         R::DataOwners(_) => from(Hosts, "find the files of chunks").pages(1),
@@ -193,6 +193,7 @@ const fn of_update(update: &Update) -> Properties {
         }
         Update::ResolveConflict { .. } => from(Senders::Hosts, CONFLICTS),
         Update::EmptyTrash(_) => from(Senders::Hosts, "empty the trash"),
+        Update::Removal(..) => from(Senders::Hosts, "have the cluster remove a tree"),
         Update::RecordKeyEvent { .. } => KEYS,
         _ => ADMINISTER,
     }

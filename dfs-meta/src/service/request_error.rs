@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 
 use dfs_common::wire::lease::WRITE_LEASES_TOGETHER;
-use dfs_common::{ChainId, ChunkId, ErrorCode, InodeId, MetaId, NodeName, Reason, SessionId, StorageId, TokenId};
+use dfs_common::{ChainId, ChunkId, InodeId, MetaId, NodeName, SessionId, StorageId, TokenId};
 use dfs_namespace::command::Outcome;
 use tokio::task::JoinError;
 
@@ -95,28 +95,35 @@ pub(super) enum RequestError<'a> {
     CutOff(JoinError),
 }
 
-impl Reason for RequestError<'_> {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::ForHosts { .. } | Self::ForOthers { .. } | Self::OtherChain { .. } | Self::Revoked { .. } => {
-                ErrorCode::Unauthorized
-            }
-            Self::NotPredecessor { .. } => ErrorCode::StaleEpoch,
-            Self::Ended(_) => ErrorCode::SessionExpired,
-            Self::TooMany { .. } | Self::TooLong { .. } => ErrorCode::InvalidArgument,
-            Self::TooManyLeases(_) | Self::Shapeless(_) | Self::OtherAnswer { .. } => ErrorCode::BadMessage,
-            Self::DiskFull(_) => ErrorCode::NoSpace,
-            Self::InUse | Self::Held(_) | Self::Unconfirmed | Self::TooManyWait => ErrorCode::Overloaded,
-            Self::LocksUnknown { .. } => ErrorCode::LocksUnknown,
-            Self::NoFault(_) => ErrorCode::Busy,
-            Self::Frozen => ErrorCode::Unreachable,
-            Self::OtherMode(..) => ErrorCode::Incompatible,
-            Self::Behind { .. } => ErrorCode::Timeout,
-            Self::NotLeader => ErrorCode::NotLeader,
-            Self::OtherTrail(_) => ErrorCode::Corrupt,
-            Self::NoMember(_) => ErrorCode::TooFewReplicas,
+dfs_common::error_code!(RequestError<'_> {
+    ForHosts | ForOthers | OtherChain | Revoked => Unauthorized,
+    NotPredecessor => StaleEpoch,
+    Ended => SessionExpired,
+    TooMany | TooLong => InvalidArgument,
+    TooManyLeases | Shapeless | OtherAnswer => BadMessage,
+    DiskFull => NoSpace,
+    InUse | Held | Unconfirmed | TooManyWait => Overloaded,
+    LocksUnknown => LocksUnknown,
+    NoFault => Busy,
+    Frozen => Unreachable,
+    OtherMode => Incompatible,
+    Behind => Timeout,
+    NotLeader => NotLeader,
+    OtherTrail => Corrupt,
+    NoMember => TooFewReplicas,
+    OtherOutcome | CutOff => Internal,
+});
 
-            Self::OtherOutcome(_) | Self::CutOff(_) => ErrorCode::Internal,
-        }
+pub(super) fn check_items(what: &'static str, count: usize, limit: usize) -> dfs_common::Result<()> {
+    if count > limit {
+        return Err(RequestError::TooMany { count, what, limit }.into());
     }
+    Ok(())
+}
+
+pub(super) fn check_length(what: &'static str, bytes: usize, limit: usize) -> dfs_common::Result<()> {
+    if bytes > limit {
+        return Err(RequestError::TooLong { what, bytes, limit }.into());
+    }
+    Ok(())
 }

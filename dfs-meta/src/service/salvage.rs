@@ -9,7 +9,7 @@ use std::{fs, io};
 use dfs_common::config::ClusterConfig;
 use dfs_common::units::readable_size;
 use dfs_common::wire::members::Revoked;
-use dfs_common::{ErrorCode, InodeId, MetaId, NodeName, Reason, Result, Role, RoutingTable, Timestamp, codec};
+use dfs_common::{InodeId, MetaId, NodeName, Result, Role, RoutingTable, Timestamp, codec};
 use dfs_consensus::room::Room;
 use dfs_consensus::{MachineError, RaftOptions, RowSink, RowSource, StateMachine};
 use dfs_crypto::MetaKey;
@@ -19,9 +19,9 @@ use parking_lot::Mutex;
 
 use super::data_directory::{DataDirectory, check_format, consensus_in};
 use super::error::StartError;
-use super::sealing::{Names, Sealed};
+use super::sealing::{Names, Sealer};
 use super::server::{META_KEY_FILE, mode_of};
-use super::shared::Applied;
+use super::shared::AppliedState;
 use crate::store::{SledStore, WriteBack};
 
 #[derive(Debug, thiserror::Error)]
@@ -32,23 +32,19 @@ enum Refusal {
     NoRoom(PathBuf, u64),
 }
 
-impl Reason for Refusal {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::Empty(_) => ErrorCode::NotFound,
-            Self::NoRoom(..) => ErrorCode::NoSpace,
-        }
-    }
-}
+dfs_common::error_code!(Refusal {
+    Empty => NotFound,
+    NoRoom => NoSpace,
+});
 
 /// The state without a service.
 #[derive(Debug)]
-struct Replayed {
-    state: Applied,
+struct OfflineState {
+    state: AppliedState,
     last_change: Mutex<Option<Timestamp>>,
 }
 
-impl StateMachine for Replayed {
+impl StateMachine for OfflineState {
     fn apply(&self, commands: &[&[u8]], position: &[u8]) -> Result<Vec<Vec<u8>>, MachineError> {
         let commands: Vec<Command> = commands.iter().map(|it| codec::decode(it)).collect::<Result<_>>()?;
         for command in &commands {
@@ -85,7 +81,7 @@ pub struct Salvage {
     scratch: PathBuf,
     key: MetaKey,
     room: Arc<Room>,
-    replayed: Arc<Replayed>,
+    replayed: Arc<OfflineState>,
     log_index: u64,
 }
 
@@ -132,11 +128,11 @@ impl Salvage {
             MetaKey::load(&config.credentials.join(META_KEY_FILE))?,
             Arc::new(Room::open_small(scratch)),
         );
-        let rows = SledStore::open(&scratch.join("state"), Sealed(key.sealer(config.cipher_library)?))?;
+        let rows = SledStore::open(&scratch.join("state"), Sealer(key.sealer(config.cipher_library)?))?;
         let store = Arc::new(WriteBack::new(rows, Arc::clone(&room))?);
         let mut this = Self {
-            replayed: Arc::new(Replayed {
-                state: Applied::open(store as _, Names(key.name_hasher()), config.cluster_id()?)?,
+            replayed: Arc::new(OfflineState {
+                state: AppliedState::open(store as _, Names(key.name_hasher()), config.cluster_id()?)?,
                 last_change: Mutex::default(),
             }),
             config: config.clone(),
@@ -153,7 +149,7 @@ impl Salvage {
 
     fn options(&self, me: MetaId, directory: PathBuf) -> Result<RaftOptions> {
         let members = self.config.meta_addresses().map(|(id, _)| id).collect();
-        let sealer = Arc::new(Sealed(self.key.sealer(self.config.cipher_library)?));
+        let sealer = Arc::new(Sealer(self.key.sealer(self.config.cipher_library)?));
         Ok(RaftOptions::new(
             self.config.cluster_id()?,
             me,
@@ -204,12 +200,7 @@ impl Salvage {
     /// The lowest issue that each name's certificates need.
     pub fn issues(&self) -> Result<Revoked> {
         let mut all = self.replayed.state.revoked()?;
-        all.extend(
-            self.routing()
-                .moved
-                .iter()
-                .map(|(&id, place)| (NodeName::from(id), place.issue)),
-        );
+        all.extend(self.routing().moved_issues());
         Ok(all)
     }
 

@@ -7,9 +7,9 @@ use dfs_namespace::NameHash;
 
 /// One sealer for rows, log records and snapshots. Their associated data differ, so none can be
 /// taken for another.
-pub(super) struct Sealed(pub(super) RecordSealer);
+pub(super) struct Sealer(pub(super) RecordSealer);
 
-impl Seal for Sealed {
+impl Seal for Sealer {
     fn seal(&self, aad: &[u8], plain: &[u8]) -> Result<Vec<u8>, MachineError> {
         Ok(self.0.seal(aad, plain)?)
     }

@@ -26,10 +26,10 @@ use super::clock::Clock;
 use super::cluster::metrics;
 use super::data_directory::DataDirectory;
 use super::error::{StartError, Stopped};
-use super::observed::Observed;
+use super::observed::MetaMachine;
 use super::owner::Nodes;
-use super::sealing::{Names, Sealed};
-use super::shared::{Applied, LongReads};
+use super::sealing::{Names, Sealer};
+use super::shared::{AppliedState, LongReads};
 
 use super::audit::witness::Witness;
 use super::shared::Shared;
@@ -39,7 +39,7 @@ use crate::store::{SledStore, WriteBack};
 use dfs_consensus::clocks::Clocks;
 use dfs_consensus::room::Room;
 use dfs_consensus::{
-    BetweenServers, ByzantineConsensus, Consensus, ConsensusError, Mode, RaftConsensus, RaftOptions, Replaced,
+    BetweenServers, ByzantineConsensus, Consensus, ConsensusError, Mode, RaftConsensus, RaftOptions, RequiredIssues,
     ServiceReport, StateMachine, reset_for_rebuild,
 };
 use dfs_namespace::store::StoreError;
@@ -117,7 +117,7 @@ impl MetaServer {
     /// Whether this server leads and has applied every acknowledged command.
     #[must_use]
     pub fn leads(&self) -> bool {
-        self.shared.consensus.leadership().borrow().is_self
+        self.shared.leads()
     }
 
     /// Reads what this server knows about itself and its cluster, until it is closed.
@@ -255,13 +255,13 @@ async fn start(options: MetaOptions) -> Result<MetaServer, StartError> {
     });
     let (serving, until) = (base.endpoint.clone(), stop.clone());
     tasks.spawn(dfs_tasks::erased(async move { serving.serve(service, until).await }));
-    tasks.spawn(dfs_tasks::erased(
-        stop.clone().run_until_cancelled_owned(watch_room(Arc::clone(&room))),
-    ));
+    let watching = watch_room(Arc::clone(&room));
+    tasks.spawn(dfs_tasks::erased(stop.clone().run_until_cancelled_owned(watching)));
     let founding = super::cluster::upgrade::finalize_if_new(Arc::clone(&shared));
     tasks.spawn(dfs_tasks::erased(stop.clone().run_until_cancelled_owned(founding)));
     let (endpoint, file) = (base.endpoint.clone(), data.history());
-    super::tasks::spawn(&tasks, KeepHistory { endpoint, file }, &shared, &stop);
+    let history = KeepHistory { endpoint, file }.run(Arc::clone(&shared), stop.clone());
+    super::tasks::spawn(&tasks, "history", history);
     info!(%me, address = %base.endpoint.local_address(), "the metadata server is up");
     Ok(MetaServer {
         me,
@@ -350,8 +350,8 @@ struct Base {
 
 struct Engine {
     store: Arc<MetaStore>,
-    state: Arc<Applied>,
-    machine: Arc<Observed>,
+    state: Arc<AppliedState>,
+    machine: Arc<MetaMachine>,
     consensus: Arc<dyn Consensus>,
     byzantine: Option<Arc<Byzantine>>,
 }
@@ -364,11 +364,11 @@ impl Base {
         loop {
             let (store, state) = self.open_state(data).await?;
             let service_report = Arc::new(Mutex::new(self.report.clone()));
-            let machine = Arc::new(Observed::new(
+            let machine = Arc::new(MetaMachine::new(
                 Arc::clone(&state),
                 Arc::clone(&self.clock),
                 (self.mode, self.members.clone()),
-                Replaced::open(data.replaced(), self.endpoint.clone(), Arc::clone(&service_report))
+                RequiredIssues::open(data.replaced(), self.endpoint.clone(), Arc::clone(&service_report))
                     .map_err(StartError::io("read", &data.replaced()))?,
             ));
             let routing = machine.routing();
@@ -379,7 +379,7 @@ impl Base {
                 self.me,
                 self.members.keys().copied().collect(),
                 data.consensus(self.mode),
-                Arc::new(Sealed(self.sealer()?)),
+                Arc::new(Sealer(self.sealer()?)),
                 Arc::clone(&self.room),
             );
             options.clocks = Arc::clone(&self.clocks);
@@ -464,7 +464,7 @@ impl Base {
         }
     }
 
-    async fn open_state(&self, data: &DataDirectory) -> Result<(Arc<MetaStore>, Arc<Applied>), StartError> {
+    async fn open_state(&self, data: &DataDirectory) -> Result<(Arc<MetaStore>, Arc<AppliedState>), StartError> {
         match self.try_state(data).await {
             Ok(state) => Ok(state),
             Err(e) => {
@@ -477,13 +477,13 @@ impl Base {
         }
     }
 
-    async fn try_state(&self, data: &DataDirectory) -> Result<(Arc<MetaStore>, Arc<Applied>), StartError> {
+    async fn try_state(&self, data: &DataDirectory) -> Result<(Arc<MetaStore>, Arc<AppliedState>), StartError> {
         let (directory, cluster) = (data.state(), self.cluster);
-        let (sealer, hasher) = (Sealed(self.sealer()?), Names(self.key.name_hasher()));
+        let (sealer, hasher) = (Sealer(self.sealer()?), Names(self.key.name_hasher()));
         let room = Arc::clone(&self.room);
         let opening = move || -> Result<_, StoreError> {
             let store = Arc::new(WriteBack::new(SledStore::open(&directory, sealer)?, room)?);
-            let state = Applied::open(Arc::clone(&store) as _, hasher, cluster)?;
+            let state = AppliedState::open(Arc::clone(&store) as _, hasher, cluster)?;
             Ok((store, Arc::new(state)))
         };
         match dfs_tasks::spawn_blocking(opening).await {

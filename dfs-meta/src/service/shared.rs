@@ -16,7 +16,7 @@ use dfs_common::{
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::access::expiring::Expiring;
+use super::access::expiring::ExpiringNames;
 use super::access::key_reports::KeyReports;
 use super::ask::Ask;
 use super::audit::asker;
@@ -27,7 +27,7 @@ use super::byzantine::Byzantine;
 use super::clock::Clock;
 use super::cluster::reports::Reports;
 use super::grants::deadlocks::Waits;
-use super::grants::leases::Caching;
+use super::grants::leases::TermLeases;
 use super::grants::lock_queue::LockQueue;
 use super::grants::silences::Silences;
 use super::request_error::RequestError;
@@ -40,7 +40,7 @@ use dfs_namespace::store::Store;
 const ENDORSED_WITHIN: Duration = Duration::from_millis(150);
 
 /// The applied state, whichever store is below. Its methods may block on a read from the disk.
-pub(super) type Applied = State<Arc<dyn Store>>;
+pub(super) type AppliedState = State<Arc<dyn Store>>;
 
 /// Where the reads run that may take long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,7 +80,7 @@ pub(super) struct Shared {
     pub(super) me: MetaId,
     pub(super) clock: Arc<Clock>,
     pub(super) consensus: Arc<dyn Consensus>,
-    pub(super) state: Arc<Applied>,
+    pub(super) state: Arc<AppliedState>,
     pub(super) long_reads: LongReads,
     /// The routing table as last applied here, with the addresses of the metadata servers.
     pub(super) routing: watch::Receiver<Arc<RoutingTable>>,
@@ -88,7 +88,7 @@ pub(super) struct Shared {
     pub(super) routes: Arc<super::cluster::routes::Routes>,
     /// Where this server has `meta.key`.
     pub(super) credentials: Option<std::path::PathBuf>,
-    pub(super) caching: Caching,
+    pub(super) caching: TermLeases,
     /// One pause at a time.
     pub(super) snapshot_turn: tokio::sync::Mutex<()>,
     pub(super) silences: Silences,
@@ -98,7 +98,7 @@ pub(super) struct Shared {
     pub(super) speakers: Mutex<super::cluster::speakers::Speakers>,
     /// The server of each role that was last allowed to restart, and when.
     pub(super) turns: Mutex<BTreeMap<dfs_common::Role, (NodeName, tokio::time::Instant)>>,
-    pub(super) expiring: Mutex<Expiring>,
+    pub(super) expiring: Mutex<ExpiringNames>,
     /// As of that access epoch. Every keep-alive needs them.
     pub(super) notices: Mutex<Option<(AccessEpoch, Notices)>>,
     /// `None`: this server has no key, in tests.
@@ -246,7 +246,7 @@ impl Shared {
     /// Runs a read that may block on the disk, on a thread that may block.
     pub(super) async fn blocking<T: Send + 'static, E: Into<Error>>(
         &self,
-        what: impl FnOnce(&Applied) -> Result<T, E> + Send + 'static,
+        what: impl FnOnce(&AppliedState) -> Result<T, E> + Send + 'static,
     ) -> Result<T> {
         if self.long_reads == LongReads::InPlace {
             return what(&self.state).map_err(Into::into);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use dfs_common::wire::byzantine::MEMBERS;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, UpdateId};
 use dfs_common::{ClusterId, MetaId, NodeName, Result, RoutingTable, Timestamp};
-use dfs_consensus::{Endorser, Mode, Replaced, StateMachine};
+use dfs_consensus::{Endorser, Mode, RequiredIssues, StateMachine};
 use dfs_namespace::store::MemoryStore;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
@@ -18,16 +18,16 @@ use super::audit::asker;
 use super::byzantine::{Byzantine, Colleagues};
 use super::clock::Clock;
 use super::dispatch;
-use super::observed::Observed;
+use super::observed::MetaMachine;
 use super::owner::Nodes;
-use super::shared::{Applied, LongReads, Shared, StorageCaller};
+use super::shared::{AppliedState, LongReads, Shared, StorageCaller};
 use super::solo::PlainHash;
 
 /// Its clocks follow the runtime in which it was started. Dropping it ends its background tasks.
 #[derive(Debug)]
 pub struct SimulatedService {
     shared: Arc<Shared>,
-    machine: Arc<Observed>,
+    machine: Arc<MetaMachine>,
     _shutdown: DropGuard,
 }
 
@@ -40,18 +40,18 @@ impl SimulatedService {
     ) -> Result<Self> {
         let cluster = ClusterId([4; 16]);
         let clock = Arc::new(Clock::simulated(tokio::time::Instant::now()).started_at(date));
-        let state = Arc::new(Applied::open(
+        let state = Arc::new(AppliedState::open(
             Arc::new(MemoryStore::default()),
             PlainHash(cluster),
             cluster,
         )?);
         let members = (1..=MEMBERS as u16).map(|id| (MetaId(id.into()), SocketAddr::from(([127, 0, 0, 1], id))));
         let group = (Mode::Byzantine, members.collect());
-        let machine = Arc::new(Observed::new(
+        let machine = Arc::new(MetaMachine::new(
             Arc::clone(&state),
             Arc::clone(&clock),
             group,
-            Replaced::default(),
+            RequiredIssues::default(),
         ));
         let byzantine = Byzantine::new(
             Arc::clone(&outside) as _,

@@ -10,7 +10,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::{ClusterId, ErrorCode, InodeId, MetaId, NodeName, Result, codec};
-use dfs_consensus::{Consensus, ConsensusError, ConsensusStatus, Leadership, Replaced, StateMachine};
+use dfs_consensus::{Consensus, ConsensusError, ConsensusStatus, Leadership, RequiredIssues, StateMachine};
 use dfs_namespace::NameHash;
 use dfs_namespace::command::{Command, CommandKind, Outcome};
 use dfs_namespace::state::State;
@@ -25,9 +25,9 @@ use super::assembly::{Parts, assemble};
 use super::audit::asker;
 use super::clock::Clock;
 use super::dispatch;
-use super::observed::Observed;
+use super::observed::MetaMachine;
 use super::owner::Nodes;
-use super::shared::{Applied, LongReads, Shared, StorageCaller};
+use super::shared::{AppliedState, LongReads, Shared, StorageCaller};
 
 const ME: MetaId = MetaId(1);
 
@@ -146,17 +146,13 @@ pub(super) struct Setup {
 }
 
 /// See the module. Its leases follow the clock of the runtime in which it was started.
+#[derive(derive_more::Debug)]
+#[debug("SoloService {{ .. }}")]
 pub struct SoloService {
     pub(super) shared: Arc<Shared>,
     pub(super) engine: Arc<SoloEngine>,
     pub(super) tasks: TaskTracker,
     pub(super) shutdown: CancellationToken,
-}
-
-impl std::fmt::Debug for SoloService {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("SoloService").finish_non_exhaustive()
-    }
 }
 
 impl Drop for SoloService {
@@ -184,16 +180,16 @@ impl SoloService {
         let clock = Clock::simulated(tokio::time::Instant::now());
         let date = clock.command_time();
         let clock = Arc::new(clock.started_at(date));
-        let state = Arc::new(Applied::open(
+        let state = Arc::new(AppliedState::open(
             Arc::new(MemoryStore::default()),
             PlainHash(setup.cluster),
             setup.cluster,
         )?);
-        let machine = Observed::new(
+        let machine = MetaMachine::new(
             Arc::clone(&state),
             Arc::clone(&clock),
             (dfs_consensus::Mode::Raft, setup.members),
-            Replaced::default(),
+            RequiredIssues::default(),
         );
         let (routing, routes) = (machine.routing(), Arc::clone(&machine.routes));
         let engine = Arc::new(SoloEngine {

@@ -76,6 +76,10 @@ pub(super) fn answer(
                 return shared.administer(by.once(CommandKind::ChangeFeed(change)), time).await;
             }
             Update::Finalize(wish) => return upgrade::finalize(shared, by, wish, time).await,
+            Update::Removal(..) if shared.state.protocol()? < 37 => {
+                return Err(dfs_common::ErrorCode::NotSupported.into());
+            }
+            Update::Removal(root, action) => CommandKind::Removal(root, shared.state.path_of(root)?, action),
             Update::Convert => CommandKind::Convert,
             Update::SetAuditDays(days) => CommandKind::SetAuditDays(days),
             Update::CreateSnapshots(new, unpaused) => return snapshots::create(shared, by, new, unpaused).await,

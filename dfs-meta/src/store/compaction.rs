@@ -109,12 +109,7 @@ impl CopiedBatch {
         if key >= self.passed.as_slice() {
             return;
         }
-        if let Some(old) = old {
-            self.sum.remove(key, old);
-        }
-        if let Some(new) = new {
-            self.sum.add(key, new);
-        }
+        self.sum.replace(key, old, new);
         self.batch.push(key, new);
     }
 }

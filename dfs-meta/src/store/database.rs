@@ -68,9 +68,14 @@ impl Sum {
         self.bytes += (key.len() + sealed.len()) as u64;
     }
 
-    pub(super) fn remove(&mut self, key: &[u8], sealed: &[u8]) {
-        self.checksum = self.checksum.wrapping_sub(weight(key, sealed));
-        self.bytes = self.bytes.saturating_sub((key.len() + sealed.len()) as u64);
+    pub(super) fn replace(&mut self, key: &[u8], old: Option<&[u8]>, new: Option<&[u8]>) {
+        if let Some(sealed) = old {
+            self.checksum = self.checksum.wrapping_sub(weight(key, sealed));
+            self.bytes = self.bytes.saturating_sub((key.len() + sealed.len()) as u64);
+        }
+        if let Some(sealed) = new {
+            self.add(key, sealed);
+        }
     }
 }
 

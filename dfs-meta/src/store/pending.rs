@@ -28,13 +28,13 @@ pub(super) type Changes = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
 /// Whole commits that are written together.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Merged {
+pub(super) struct MergedBatch {
     rows: Changes,
     /// Size of the keys and values in `rows`.
     bytes: usize,
 }
 
-impl Merged {
+impl MergedBatch {
     fn add(&mut self, commit: Batch) {
         let size = |value: &Option<Vec<u8>>| value.as_ref().map_or(0, Vec::len);
         for (key, value) in commit.into_rows() {
@@ -65,7 +65,7 @@ impl Merged {
 #[derive(Debug, Default)]
 pub(super) struct Pending {
     /// Oldest first; the last one still accepts rows.
-    batches: VecDeque<Arc<Merged>>,
+    batches: VecDeque<Arc<MergedBatch>>,
     /// The disk of the store below is nearly full.
     pub(super) is_disk_low: bool,
 }
@@ -136,7 +136,7 @@ impl Pending {
     }
 
     /// Whether a commit may be written together with this batch.
-    fn fits(&self, batch: &Merged, commit: &Batch) -> bool {
+    fn fits(&self, batch: &MergedBatch, commit: &Batch) -> bool {
         let max_bytes = if self.is_disk_low {
             MAX_BATCH_BYTES_WHILE_LOW
         } else {
@@ -147,7 +147,7 @@ impl Pending {
     }
 
     /// The oldest batch, which does not change any more.
-    pub(super) fn oldest(&mut self) -> Option<Arc<Merged>> {
+    pub(super) fn oldest(&mut self) -> Option<Arc<MergedBatch>> {
         let oldest = self.batches.front().cloned()?;
         if self.batches.len() == 1 {
             self.batches.push_back(Arc::default());

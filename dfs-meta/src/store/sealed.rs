@@ -6,7 +6,6 @@
 //! while it is in use; see [`compaction`](super::compaction). The database with the lowest number
 //! is the valid one.
 
-use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
@@ -49,28 +48,24 @@ fn numbered(directory: &Path) -> std::io::Result<u64> {
 ///
 /// A reader never waits for a commit, and may see a part of it. [`WriteBack`](super::WriteBack)
 /// hides that, since it answers for the rows of a batch until all of them are here.
+#[derive(derive_more::Debug)]
+#[debug("SledStore {{ .. }}")]
 pub struct SledStore {
     directory: PathBuf,
     sealer: Box<dyn Seal>,
     /// Readers lock it for one call. A finished copy replaces it.
     current: RwLock<Database>,
     /// Locked during every operation that writes.
-    writing: Mutex<Writing>,
+    writing: Mutex<WriteState>,
 }
 
-struct Writing {
+struct WriteState {
     /// The sum of all rows in the current database.
     sum: Sum,
     /// The hash of its plain rows.
     hash: LtHash,
     number: u64,
     compaction: Compaction,
-}
-
-impl fmt::Debug for SledStore {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SledStore").finish_non_exhaustive()
-    }
 }
 
 impl SledStore {
@@ -90,7 +85,7 @@ impl SledStore {
             directory: directory.to_owned(),
             sealer: Box::new(sealer),
             current: RwLock::new(database),
-            writing: Mutex::new(Writing {
+            writing: Mutex::new(WriteState {
                 sum,
                 hash: LtHash::EMPTY,
                 number,
@@ -168,14 +163,9 @@ impl Store for SledStore {
         let stored = |key: &[u8]| current.tree()?.get(key).map_err(backend("reading a row"));
         let mut write = |key: &[u8], old: Option<&[u8]>, plain: Option<&[u8]>| {
             let new = plain.map(|plain| self.seal_value(key, plain)).transpose()?;
-            if let Some(old) = old {
-                sum.remove(key, old);
-            }
+            sum.replace(key, old, new.as_deref());
             if let Some(copied) = &mut copied {
                 copied.row(key, old, new.as_deref());
-            }
-            if let Some(new) = &new {
-                sum.add(key, new);
             }
             sealed.push(key, new.as_deref());
             Ok::<_, StoreError>(())
@@ -208,7 +198,7 @@ impl Store for SledStore {
 
     fn compact(&self, disk: DiskRoom) -> Result<bool, StoreError> {
         let mut writing = self.writing.lock();
-        let Writing {
+        let WriteState {
             sum,
             number,
             compaction,

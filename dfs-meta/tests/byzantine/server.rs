@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use dfs_bft::{Block, Decision, Evidence, Group, Hash, Head, Member, Now, Record, Replica, Resumed};
+use dfs_bft::{Block, Decision, Evidence, Group, Hash, Head, Member, Now, Record, Replica, SavedState};
 use dfs_common::wire::byzantine::Ban;
 use dfs_common::wire::meta::MetaRequest;
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
@@ -164,7 +164,7 @@ impl Server {
         journal: Vec<Record>,
         world: &mpsc::UnboundedSender<Event>,
     ) -> Self {
-        let mut resumed = Resumed {
+        let mut resumed = SavedState {
             base: Head {
                 height: 0,
                 primary: MEMBERS[0],

@@ -66,13 +66,13 @@ fn bind(address: SocketAddr) -> io::Result<TcpListener> {
 }
 
 /// State of the watched process.
-pub(crate) struct Watched {
+pub(crate) struct WatchState {
     secret: Arc<WatchSecret>,
     /// Another program uses the port for TCP.
     port_taken: AtomicBool,
 }
 
-impl Watched {
+impl WatchState {
     pub(crate) const fn new(secret: Arc<WatchSecret>) -> Self {
         Self {
             secret,
@@ -117,7 +117,7 @@ fn watchers_max() -> usize {
 
 /// Lets other processes watch this one until `shutdown` is cancelled.
 pub(crate) fn attend(
-    watched: Arc<Watched>,
+    watched: Arc<WatchState>,
     address: SocketAddr,
     shutdown: CancellationToken,
 ) -> BoxFuture<'static, ()> {
@@ -131,7 +131,7 @@ pub(crate) fn attend(
 }
 
 /// Accepts watchers. Dropping the future closes all connections.
-async fn accept(listener: &TcpListener, watched: &Arc<Watched>) {
+async fn accept(listener: &TcpListener, watched: &Arc<WatchState>) {
     let mut places = Watchers::new(watchers_max());
     let mut strangers: JoinSet<Option<(TcpStream, NodeName, IpAddr)>> = JoinSet::new();
     let mut in_order: Vec<(IpAddr, AbortHandle)> = Vec::new();
@@ -175,7 +175,7 @@ fn oldest_of_most<T>(entries: &[(IpAddr, T)]) -> Option<usize> {
     (0..entries.len()).min_by_key(|&at| Reverse(count(entries[at].0)))
 }
 
-async fn meet(mut stream: TcpStream, from: IpAddr, watched: Arc<Watched>) -> Option<(TcpStream, NodeName, IpAddr)> {
+async fn meet(mut stream: TcpStream, from: IpAddr, watched: Arc<WatchState>) -> Option<(TcpStream, NodeName, IpAddr)> {
     let name = timeout(GREETING_TIMEOUT, greeting::receive(&mut stream, &watched.secret)).await;
     let name = name.ok().flatten()?;
     keep_alive(&stream);

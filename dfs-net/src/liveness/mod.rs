@@ -29,8 +29,8 @@ use tokio::time::{Instant, sleep, timeout};
 pub use self::knock::bars_new_connections;
 pub(crate) use self::knock::is_deserted;
 use self::knock::{SILENCE, SILENCE_AFTER_CLOSE};
-pub(crate) use self::listener::{Watched, attend};
-use crate::connect::There;
+pub(crate) use self::listener::{WatchState, attend};
+use crate::connect::Destination;
 
 /// Limit for connecting, and for the handshake on the connection.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(1);
@@ -58,7 +58,7 @@ fn keep_alive(stream: &TcpStream) {
 }
 
 /// Result of one attempt to hold a connection.
-enum Held {
+enum HoldOutcome {
     /// The other side has closed it after this time, as a kernel does when a process ends.
     Closed(Duration),
     Broken(Duration),
@@ -67,34 +67,34 @@ enum Held {
     Nobody,
 }
 
-async fn hold(address: SocketAddr, me: NodeName, key: &WatchKey) -> Held {
+async fn hold(address: SocketAddr, me: NodeName, key: &WatchKey) -> HoldOutcome {
     let Ok(Ok(mut stream)) = timeout(GREETING_TIMEOUT, TcpStream::connect(address)).await else {
-        return Held::Nobody;
+        return HoldOutcome::Nobody;
     };
     keep_alive(&stream);
     let known = timeout(GREETING_TIMEOUT, greeting::introduce(&mut stream, me, key)).await;
     if !known.unwrap_or(false) {
-        return Held::Stranger;
+        return HoldOutcome::Stranger;
     }
     let since = Instant::now();
     // No more data is ever sent, so `read` returns only when the connection ends, for whatever
     // reason.
     match stream.read(&mut [0; 1]).await {
-        Ok(0) => Held::Closed(since.elapsed()),
-        _ => Held::Broken(since.elapsed()),
+        Ok(0) => HoldOutcome::Closed(since.elapsed()),
+        _ => HoldOutcome::Broken(since.elapsed()),
     }
 }
 
 /// Returns when the process described by `met` is certainly dead, with the silence that suffices
 /// for [`is_deserted`] at its address. May never return.
-pub(crate) async fn death(there: &There, me: NodeName, met: Introduction) -> Duration {
+pub(crate) async fn death(there: &Destination, me: NodeName, met: Introduction) -> Duration {
     let (mut pauses, mut closed) = (HOLD_PAUSES, None);
     loop {
         let held = hold(there.address(), me, &met.watch_key).await;
-        if matches!(held, Held::Closed(lasted) | Held::Broken(lasted) if lasted >= SHORT_LIVED) {
+        if matches!(held, HoldOutcome::Closed(lasted) | HoldOutcome::Broken(lasted) if lasted >= SHORT_LIVED) {
             pauses.reset();
         }
-        if matches!(held, Held::Closed(_)) {
+        if matches!(held, HoldOutcome::Closed(_)) {
             closed = Some(Instant::now());
         }
         // The kernel may close the listener a moment later than the connection.
@@ -103,7 +103,8 @@ pub(crate) async fn death(there: &There, me: NodeName, met: Introduction) -> Dur
         if is_deserted(there.address(), silence).await {
             return silence;
         }
-        if matches!(held, Held::Stranger) && there.meet().await.is_ok_and(|(now, _)| now.process != met.process) {
+        if matches!(held, HoldOutcome::Stranger) && there.meet().await.is_ok_and(|(now, _)| now.process != met.process)
+        {
             return silence;
         }
         sleep(pauses.next_pause()).await;
@@ -112,7 +113,7 @@ pub(crate) async fn death(there: &There, me: NodeName, met: Introduction) -> Dur
 
 /// The same for a process that has not been contacted yet. Also returns if a process other than
 /// `expected` is there.
-pub(crate) async fn death_of(there: &There, me: NodeName, expected: Option<Incarnation>) {
+pub(crate) async fn death_of(there: &Destination, me: NodeName, expected: Option<Incarnation>) {
     let mut pauses = MEET_PAUSES;
     let (met, address) = loop {
         match there.meet().await {
@@ -145,7 +146,7 @@ mod tests {
             let key = secret.key_of(me);
             tokio::join!(hold(listener.local_addr().unwrap(), me, &key), watched).0
         };
-        assert!(matches!(ended(None).await, Held::Closed(_)));
-        assert!(matches!(ended(Some(Duration::ZERO)).await, Held::Broken(_)));
+        assert!(matches!(ended(None).await, HoldOutcome::Closed(_)));
+        assert!(matches!(ended(Some(Duration::ZERO)).await, HoldOutcome::Broken(_)));
     }
 }

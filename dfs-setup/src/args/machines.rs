@@ -33,8 +33,7 @@ pub struct MachineArgs {
 }
 
 fn domain(text: &str) -> Result<String, String> {
-    let checked = dfs_common::location::check_domain_name(text.trim());
-    checked.map(|()| text.trim().to_owned()).map_err(|error| error.detail)
+    dfs_daemon::args::domain_name(text.trim())
 }
 
 #[derive(Debug, Args)]
@@ -109,6 +108,9 @@ pub struct InitArgs {
     /// node.toml]
     #[arg(long, value_name = "DIR")]
     pub data: Option<String>,
+    /// Accept host names that do not resolve yet, such as those of pods
+    #[arg(long)]
+    pub no_lookup: bool,
     /// Byzantine mode: exactly four metadata servers, of which one may lie
     #[arg(long)]
     pub byzantine: bool,

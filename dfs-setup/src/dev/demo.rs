@@ -50,14 +50,21 @@ struct Timeline {
     /// It was started again, or continued.
     restarted_ms: u64,
     recovered_ms: u64,
+    #[serde(flatten)]
+    load: LoadReport,
+    /// What a server that has lied has signed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    evidence: Option<String>,
+}
+
+/// What the writing program has seen.
+#[derive(Debug, Default, Serialize)]
+struct LoadReport {
     /// The longest write with fsync.
     downtime_ms: u64,
     writes: u64,
     /// Writes that failed, or that were acknowledged and read back differently.
     wrong: u64,
-    /// What a server that has lied has signed.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    evidence: Option<String>,
 }
 
 pub(crate) fn run(cluster: &DevCluster, format: Format) -> Outcome {
@@ -84,7 +91,7 @@ pub(crate) fn run(cluster: &DevCluster, format: Format) -> Outcome {
         Outcome::Ok(timelines)
     })?;
     output::print(format, &timelines, || print(&timelines))?;
-    Ok(if timelines.iter().all(|it| it.wrong == 0) {
+    Ok(if timelines.iter().all(|it| it.load.wrong == 0) {
         Code::Ok
     } else {
         Code::Failed
@@ -171,32 +178,23 @@ async fn play(
         start(cluster, victim).await?;
     }
     let [recovered_ms] = until(client, begun, [&is_healthy]).await?;
-    let (writes, wrong, longest) = load.end().await?;
-    let (node, downtime_ms) = (victim.to_string(), longest.as_millis() as u64);
     Ok(Timeline {
         class,
-        node,
+        node: victim.to_string(),
         detected_ms,
         isolated_ms,
         promoted_ms,
         restarted_ms,
         recovered_ms,
-        downtime_ms,
-        writes,
-        wrong,
+        load: load.end().await?,
         evidence: None,
     })
 }
 
 async fn start(cluster: &DevCluster, name: NodeName) -> Outcome<()> {
-    twin::dfs(&[
-        "dev".as_ref(),
-        "start".as_ref(),
-        name.to_string().as_ref(),
-        "--data".as_ref(),
-        cluster.directory().as_ref(),
-    ])
-    .await
+    let mut command = twin::dfs()?;
+    command.args(["dev", "start", &name.to_string(), "--data"]);
+    twin::succeed(command.arg(cluster.directory())).await
 }
 
 /// The primary gets a twin, and one of the others is told that it is there.
@@ -205,7 +203,7 @@ async fn equivocate(cluster: &DevCluster, client: &AdminClient) -> Outcome<Timel
     let load = Load::start(cluster).await?;
     let is_banned = |status: &ClusterStatus| !status.banned.is_empty();
     // Only the primary's twin proposes anything, and the primary may change meanwhile.
-    let (twin, begun, times) = loop {
+    let (twin, begun, [detected_ms, promoted_ms]) = loop {
         let primary = client
             .status()
             .await?
@@ -219,7 +217,8 @@ async fn equivocate(cluster: &DevCluster, client: &AdminClient) -> Outcome<Timel
         if let Ok(times) = tokio::time::timeout(5 * SETTLE, until(client, begun, [&is_banned, &is_replaced])).await {
             break (twin, begun, times?);
         }
-        let witness = twin.end(cluster, twin::Original::Stays)?;
+        let witness = twin.witness;
+        twin.end(cluster, witness)?;
         start(cluster, witness).await?;
     };
     let authority = config::read(&cluster.cluster_file())?.credentials()?.ca()?;
@@ -238,23 +237,13 @@ async fn equivocate(cluster: &DevCluster, client: &AdminClient) -> Outcome<Timel
 
     tokio::time::sleep(SETTLE).await;
     let victim = twin.name;
-    twin.end(cluster, twin::Original::IsKilled)?;
-    let address = super::ports::free(1, &[])?
-        .pop()
-        .ok_or_else(|| Failure::new("no free port"))?
-        .to_string();
-    twin::dfs(&[
-        "meta".as_ref(),
-        "replace".as_ref(),
-        cluster.directory().as_ref(),
-        victim.to_string().as_ref(),
-        address.as_ref(),
-    ])
-    .await?;
+    twin.end(cluster, victim)?;
+    let mut replace = twin::dfs()?;
+    replace.args(["meta", "replace"]).arg(cluster.directory());
+    twin::succeed(replace.arg(victim.to_string()).arg(twin::free_address()?.to_string())).await?;
     start(cluster, victim).await?;
     let restarted_ms = begun.elapsed().as_millis() as u64;
     let [recovered_ms] = until(client, begun, [&is_healthy]).await?;
-    let ((writes, wrong, longest), [detected_ms, promoted_ms]) = (load.end().await?, times);
     Ok(Timeline {
         class: "byzantine",
         node: victim.to_string(),
@@ -263,16 +252,14 @@ async fn equivocate(cluster: &DevCluster, client: &AdminClient) -> Outcome<Timel
         promoted_ms,
         restarted_ms,
         recovered_ms,
-        downtime_ms: longest.as_millis() as u64,
-        writes,
-        wrong,
+        load: load.end().await?,
         evidence,
     })
 }
 
 /// A program that writes to the mount.
 struct Load {
-    writer: tokio::task::JoinHandle<io::Result<(u64, u64, Duration)>>,
+    writer: tokio::task::JoinHandle<io::Result<LoadReport>>,
     writing: tokio_util::sync::DropGuard,
     _file: tempfile::NamedTempFile,
 }
@@ -293,43 +280,41 @@ impl Load {
         })
     }
 
-    async fn end(self) -> Outcome<(u64, u64, Duration)> {
+    async fn end(self) -> Outcome<LoadReport> {
         drop(self.writing);
         Ok(self.writer.await??)
     }
 }
 
-/// Appends and syncs records until `stop`, then reads them back. Returns their number, how many are
-/// wrong, and the longest time that one took.
-fn write(path: &Path, stop: &CancellationToken) -> io::Result<(u64, u64, Duration)> {
+/// Appends and syncs records until `stop`, then reads them back.
+fn write(path: &Path, stop: &CancellationToken) -> io::Result<LoadReport> {
     let record = |number: u64| number.to_le_bytes().repeat(RECORD_BYTES / 8);
     let mut file = File::options().write(true).open(path)?;
-    let (mut writes, mut wrong, mut longest) = (0, 0, Duration::ZERO);
-    while !stop.is_cancelled() && wrong == 0 {
+    let mut report = LoadReport::default();
+    while !stop.is_cancelled() && report.wrong == 0 {
         let begun = Instant::now();
         // Setting the time makes each write depend on the metadata leader too.
         let written = file
-            .write_all(&record(writes))
+            .write_all(&record(report.writes))
             .and_then(|()| file.set_modified(std::time::SystemTime::now()));
-        let is_done = written.and_then(|()| file.sync_all()).is_ok();
-        (writes, wrong, longest) = (
-            writes + u64::from(is_done),
-            u64::from(!is_done),
-            longest.max(begun.elapsed()),
-        );
+        match written.and_then(|()| file.sync_all()) {
+            Ok(()) => report.writes += 1,
+            Err(_) => report.wrong += 1,
+        }
+        report.downtime_ms = report.downtime_ms.max(begun.elapsed().as_millis() as u64);
         std::thread::sleep(LOOK_EVERY);
     }
     let file = File::options()
         .read(true)
         .custom_flags(OFlags::DIRECT.bits().cast_signed())
         .open(path)?;
-    for number in 0..writes {
+    for number in 0..report.writes {
         let mut read = [0; RECORD_BYTES];
         let is_right =
             file.read_exact_at(&mut read, number * RECORD_BYTES as u64).is_ok() && read[..] == record(number);
-        wrong += u64::from(!is_right);
+        report.wrong += u64::from(!is_right);
     }
-    Ok((writes, wrong, longest))
+    Ok(report)
 }
 
 fn print(timelines: &[Timeline]) {
@@ -351,9 +336,9 @@ fn print(timelines: &[Timeline]) {
             it.promoted_ms,
             it.restarted_ms,
             it.recovered_ms,
-            it.downtime_ms,
+            it.load.downtime_ms,
         ];
-        let integrity = format!("{} of {} writes wrong", it.wrong, it.writes);
+        let integrity = format!("{} of {} writes wrong", it.load.wrong, it.load.writes);
         table.row(
             [it.class.to_owned(), it.node.clone()]
                 .into_iter()

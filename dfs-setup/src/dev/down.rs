@@ -20,14 +20,10 @@ const FORCED_DRAIN_BOUND: Duration = Duration::from_secs(5);
 const STOP_BOUND: Duration = Duration::from_secs(10);
 
 /// Time for the kernel to remove a killed process.
-const KILL_BOUND: Duration = Duration::from_secs(5);
+pub(crate) const KILL_BOUND: Duration = Duration::from_secs(5);
 
 pub(crate) fn run(cluster: &DevCluster, if_in_use: IfInUse) -> Outcome {
-    let running = cluster.running();
-    let mount = running
-        .iter()
-        .find(|(name, _)| name == MOUNT)
-        .map(|(_, process)| *process);
+    let (running, mount) = (cluster.running(), cluster.live_process(MOUNT));
     // Nobody can use a mount whose process is gone, so force the unmount.
     unmount(cluster, if mount.is_none() { IfInUse::Detach } else { if_in_use })?;
     if let Some(mount) = mount {
@@ -36,21 +32,21 @@ pub(crate) fn run(cluster: &DevCluster, if_in_use: IfInUse) -> Outcome {
             IfInUse::Detach => FORCED_DRAIN_BOUND,
         };
         // The process ends by itself once everything is written.
-        wait_all(&[(MOUNT.to_owned(), mount)], bound)?;
+        wait_or_kill(MOUNT, mount, bound)?;
     }
     // A gateway needs the servers to finish its requests.
     let (gateway, servers): (Vec<_>, Vec<_>) = running
         .into_iter()
         .filter(|(name, _)| name != MOUNT)
         .partition(|(name, _)| name == GATEWAY);
-    for (_, process) in &gateway {
-        process.signal(Signal::TERM);
+    for group in [gateway, servers] {
+        for (_, process) in &group {
+            process.signal(Signal::TERM);
+        }
+        for (name, process) in group {
+            wait_or_kill(&name, process, STOP_BOUND)?;
+        }
     }
-    wait_all(&gateway, STOP_BOUND)?;
-    for (_, process) in &servers {
-        process.signal(Signal::TERM);
-    }
-    wait_all(&servers, STOP_BOUND)?;
     for name in cluster.names() {
         cluster.forget_process(&name);
     }
@@ -72,20 +68,20 @@ fn unmount(cluster: &DevCluster, if_in_use: IfInUse) -> Outcome<()> {
     }
 }
 
-/// Waits for all processes to end. Kills those that are still there after `bound`.
-fn wait_all(processes: &[(String, Process)], bound: Duration) -> Outcome<()> {
-    for (name, process) in processes {
-        if process.wait_gone(bound) {
-            continue;
-        }
-        tracing::warn!(name, pid = process.pid, "has not stopped in time, and is killed");
-        process.signal(Signal::KILL);
-        if !process.wait_gone(KILL_BOUND) {
-            return Err(Failure::new(format!(
-                "{name} (pid {}) is still there after SIGKILL",
-                process.pid
-            )));
-        }
+/// Waits for a process to end. Kills it if it is still there after `bound`.
+fn wait_or_kill(name: &str, process: Process, bound: Duration) -> Outcome<()> {
+    if process.wait_gone(bound) {
+        return Ok(());
     }
-    Ok(())
+    tracing::warn!(name, pid = process.pid, "has not stopped in time, and is killed");
+    process.signal(Signal::KILL);
+    wait_killed(name, process)
+}
+
+pub(crate) fn wait_killed(name: &str, process: Process) -> Outcome<()> {
+    if process.wait_gone(KILL_BOUND) {
+        return Ok(());
+    }
+    let pid = process.pid;
+    Err(Failure::new(format!("{name} (pid {pid}) is still there after SIGKILL")))
 }

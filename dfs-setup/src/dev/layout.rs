@@ -70,7 +70,7 @@ impl DevCluster {
         let homes = directory.join("nodes");
         let entries = fs::read_dir(&homes).map_err(|error| Failure::new(format!("{}: {error}", homes.display())))?;
         for entry in entries {
-            let file = entry?.path().join("node.toml");
+            let file = entry?.path().join(files::NODE_FILE);
             let loaded = config::read(&file)?;
             let section = config::node_of(&loaded)?.clone();
             let name = section.node_name()?;
@@ -101,6 +101,10 @@ impl DevCluster {
 
     pub(crate) fn count(&self, role: Role) -> usize {
         self.nodes.iter().filter(|node| node.name.role == role).count()
+    }
+
+    fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
+        self.nodes.iter().map(|node| node.section.listen)
     }
 
     pub(crate) fn node(&self, name: &str) -> Option<&DevNode> {
@@ -160,12 +164,7 @@ impl DevCluster {
     pub(crate) fn add_gateway(&self) -> Outcome<()> {
         let mut settings = self.settings()?;
         if settings.gateway.is_none() {
-            let taken: Vec<_> = self
-                .nodes
-                .iter()
-                .map(|node| node.section.listen)
-                .chain(settings.metrics.values().copied())
-                .collect();
+            let taken: Vec<_> = self.addresses().chain(settings.metrics.values().copied()).collect();
             settings.gateway = super::ports::free(1, &taken)?.pop();
         }
         self.remember(&settings)
@@ -184,12 +183,7 @@ impl DevCluster {
         let turn = fs::File::open(&self.directory)?;
         turn.lock()?;
         let mut settings = self.settings()?;
-        let servers: Vec<_> = self
-            .nodes
-            .iter()
-            .map(|node| node.section.listen)
-            .chain(settings.gateway)
-            .collect();
+        let servers: Vec<_> = self.addresses().chain(settings.gateway).collect();
         targets::assign(&mut settings.metrics, names, &servers)?;
         self.remember(&settings)?;
         let cluster = config::read(&self.cluster_file())?.config.cluster;
@@ -222,6 +216,10 @@ impl DevCluster {
         serde_json::from_str(&files::read_text(&self.pid_file(name)).ok()?).ok()
     }
 
+    pub(crate) fn live_process(&self, name: &str) -> Option<Process> {
+        self.process(name).filter(|process| process.is_alive())
+    }
+
     pub(crate) fn remember_process(&self, name: &str, process: Process) -> Outcome<()> {
         let file = self.pid_file(name);
         if let Some(directory) = file.parent() {
@@ -238,14 +236,8 @@ impl DevCluster {
 
     /// The names and processes of everything that is running.
     pub(crate) fn running(&self) -> Vec<(String, Process)> {
-        let known = self
-            .names()
-            .into_iter()
-            .filter_map(|name| Some((self.process(&name)?, name)));
-        known
-            .filter(|(process, _)| process.is_alive())
-            .map(|(process, name)| (name, process))
-            .collect()
+        let with_process = |name: String| self.live_process(&name).map(|process| (name, process));
+        self.names().into_iter().filter_map(with_process).collect()
     }
 
     pub(crate) fn processes(&self) -> Vec<ProcessView> {

@@ -17,43 +17,19 @@ pub(crate) mod twin;
 pub(crate) mod up;
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use dfs_command::files::CLUSTER_FILE;
 use dfs_command::{Code, Failure, Outcome, known, output};
 use dfs_fuse::IfInUse;
+use itertools::Itertools;
 use rustix::process::Signal;
 
 use self::layout::{DevCluster, MOUNT};
 use crate::args::dev::{DataArgs, DevVerb};
 
-/// How long the kernel may take to remove a killed process.
-const KILL_BOUND: Duration = Duration::from_secs(5);
-
 pub fn run(verb: &DevVerb) -> Outcome {
     match verb {
-        DevVerb::Up {
-            mount_point,
-            data,
-            meta,
-            storage,
-            keys,
-            gateway,
-            byzantine,
-        } => {
-            let (meta, storage, keys) = (*meta, *storage, *keys);
-            up::run(
-                mount_point,
-                data.clone(),
-                up::Counts {
-                    meta,
-                    storage,
-                    keys,
-                    has_gateway: *gateway,
-                    is_byzantine: *byzantine,
-                },
-            )
-        }
+        DevVerb::Up(arguments) => up::run(arguments),
         DevVerb::Ps { data, output: format } => {
             let rows = find(data)?.processes();
             output::print(*format, &rows, || layout::print_processes(&rows))
@@ -81,18 +57,14 @@ fn find(arguments: &DataArgs) -> Outcome<DevCluster> {
         Some(directory) => DevCluster::open(directory),
         None => Err(Failure::new(format!(
             "no development cluster in {}; start one: dfs dev up MOUNTPOINT",
-            candidates
-                .iter()
-                .map(|directory| directory.display().to_string())
-                .collect::<Vec<_>>()
-                .join(" or ")
+            candidates.iter().map(|directory| directory.display()).join(" or ")
         ))),
     }
 }
 
 fn kill(cluster: &DevCluster, name: &str) -> Outcome {
     cluster.check_name(name)?;
-    let Some(process) = cluster.process(name).filter(|process| process.is_alive()) else {
+    let Some(process) = cluster.live_process(name) else {
         return Err(Failure::new(format!("{name} is not running; see: dfs dev ps")));
     };
     if !process.signal(Signal::KILL) {
@@ -101,12 +73,7 @@ fn kill(cluster: &DevCluster, name: &str) -> Outcome {
             process.pid
         )));
     }
-    if !process.wait_gone(KILL_BOUND) {
-        return Err(Failure::new(format!(
-            "{name} (pid {}) is still there after SIGKILL",
-            process.pid
-        )));
-    }
+    down::wait_killed(name, process)?;
     if name == MOUNT && cluster.is_mounted()? {
         // Detach the dead mount that the process leaves behind.
         dfs_fuse::unmount(&cluster.mount_point()?, IfInUse::Detach)?;

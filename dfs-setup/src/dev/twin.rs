@@ -1,7 +1,7 @@
 //! A second, ordinary process with a metadata server's identity and a copy of its data. The two
 //! contradict each other as soon as both have something to propose.
 
-use std::ffi::OsStr;
+use std::net::SocketAddr;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -11,17 +11,17 @@ use rustix::process::Signal;
 use tokio::process::{Child, Command};
 
 use super::layout::{DevCluster, DevNode};
+use super::{down, ports};
 
-const GONE_WITHIN: Duration = Duration::from_secs(5);
 /// For the twin to open its copy.
 const STARTS_WITHIN: Duration = Duration::from_secs(1);
 
-/// Runs this program.
-pub(crate) async fn dfs(arguments: &[&OsStr]) -> Outcome<()> {
-    succeed(Command::new(std::env::current_exe()?).args(arguments)).await
+/// A command that runs this program.
+pub(crate) fn dfs() -> Outcome<Command> {
+    Ok(Command::new(std::env::current_exe()?))
 }
 
-async fn succeed(command: &mut Command) -> Outcome<()> {
+pub(crate) async fn succeed(command: &mut Command) -> Outcome<()> {
     let output = command.output().await?;
     if output.status.success() {
         return Ok(());
@@ -29,10 +29,8 @@ async fn succeed(command: &mut Command) -> Outcome<()> {
     Err(Failure::new(String::from_utf8_lossy(&output.stderr).trim().to_owned()))
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Original {
-    Stays,
-    IsKilled,
+pub(crate) fn free_address() -> Outcome<SocketAddr> {
+    ports::free(1, &[])?.pop().ok_or_else(|| Failure::new("no free port"))
 }
 
 #[derive(Debug)]
@@ -51,12 +49,10 @@ fn node(cluster: &DevCluster, name: NodeName) -> Outcome<&DevNode> {
         .ok_or_else(|| Failure::new(format!("{name} is not in this development cluster")))
 }
 
-fn signal(cluster: &DevCluster, name: NodeName, signal: Signal) {
+fn kill(cluster: &DevCluster, name: NodeName) {
     if let Some(process) = cluster.process(&name.to_string()) {
-        process.signal(signal);
-        if signal == Signal::KILL {
-            process.wait_gone(GONE_WITHIN);
-        }
+        process.signal(Signal::KILL);
+        process.wait_gone(down::KILL_BOUND);
     }
 }
 
@@ -70,19 +66,11 @@ impl Twin {
         let mut copy = Command::new("cp");
         let _ = succeed(copy.arg("-a").arg(original).arg(home.path())).await;
         let file = home.path().join("node.toml");
-        let address = super::ports::free(1, &[])?
-            .pop()
-            .ok_or_else(|| Failure::new("no free port"))?
-            .into();
+        let address = free_address()?.into();
         config::move_server(&file, name, &address)?;
-        let mut command = Command::new(std::env::current_exe()?);
-        command
-            .arg("meta")
-            .arg("--config")
-            .arg(file)
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null());
+        let mut command = dfs()?;
+        command.args(["meta", "--config"]).arg(file);
+        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         let process = command.kill_on_drop(true).spawn()?;
         tokio::time::sleep(STARTS_WITHIN).await;
 
@@ -92,7 +80,7 @@ impl Twin {
             .find(|node| node.name.role == Role::Meta && node.name != name);
         let witness = witness.ok_or_else(|| Failure::new("there is no other metadata server"))?;
         config::move_server(&witness.file, name, &address)?;
-        signal(cluster, witness.name, Signal::KILL);
+        kill(cluster, witness.name);
         Ok(Self {
             name,
             witness: witness.name,
@@ -101,22 +89,11 @@ impl Twin {
         })
     }
 
-    /// Kills the twin, and one more process: the original, or else the witness, which is returned.
-    pub(crate) fn end(self, cluster: &DevCluster, original: Original) -> Outcome<NodeName> {
-        config::move_server(
-            &node(cluster, self.witness)?.file,
-            self.name,
-            &node(cluster, self.name)?.section.listen.into(),
-        )?;
-        signal(
-            cluster,
-            if original == Original::IsKilled {
-                self.name
-            } else {
-                self.witness
-            },
-            Signal::KILL,
-        );
-        Ok(self.witness)
+    /// Kills the twin, and one more process: `victim`, which is the original or the witness.
+    pub(crate) fn end(self, cluster: &DevCluster, victim: NodeName) -> Outcome<()> {
+        let (witness, original) = (node(cluster, self.witness)?, node(cluster, self.name)?);
+        config::move_server(&witness.file, self.name, &original.section.listen.into())?;
+        kill(cluster, victim);
+        Ok(())
     }
 }

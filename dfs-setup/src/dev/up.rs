@@ -14,7 +14,6 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use dfs_admin::cluster::status;
 use dfs_client::Client;
-use dfs_command::addresses::Member;
 use dfs_command::files::{self, CLUSTER_FILE};
 use dfs_command::system::daemon::{self, Log};
 use dfs_command::system::process::{self, Process};
@@ -27,11 +26,12 @@ use dfs_common::{InodeId, Role};
 use dfs_daemon::mounting;
 use dfs_fuse::{IfInUse, MountError, check_mount_point};
 use dfs_health::{Health, findings};
-use rustix::process::Signal;
 
 use super::layout::{self, DevCluster, DevNode, GATEWAY, MOUNT};
 use super::ports;
-use crate::init::{self, Members};
+use crate::args::dev::UpArgs;
+use crate::description::{Description, numbered};
+use crate::writer;
 
 /// Longest time from the first process to a mounted and healthy cluster.
 const UP_BOUND: Duration = Duration::from_secs(15);
@@ -54,37 +54,33 @@ const LOG_LINES_SHOWN: usize = 10;
 const DEFAULT_COUNT: u32 = 3;
 
 /// How many servers of each role were asked for.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Counts {
-    pub(crate) meta: Option<u32>,
-    pub(crate) storage: Option<u32>,
-    pub(crate) keys: Option<u32>,
-    pub(crate) has_gateway: bool,
-    pub(crate) is_byzantine: bool,
+fn counts(arguments: &UpArgs) -> [(Role, Option<u32>); 3] {
+    [
+        (Role::Meta, arguments.meta),
+        (Role::Storage, arguments.storage),
+        (Role::Keys, arguments.keys),
+    ]
 }
 
-pub(crate) fn run(mount_point: &Path, data: Option<PathBuf>, counts: Counts) -> Outcome {
-    let directory = std::path::absolute(data.unwrap_or_else(known::default_directory))?;
+pub(crate) fn run(arguments: &UpArgs) -> Outcome {
+    let directory = std::path::absolute(arguments.data.clone().unwrap_or_else(known::default_directory))?;
     // Other errors are reported below.
     if let Ok(found) = fs::metadata(&directory) {
         files::check_owner(&directory, &found)?;
     }
     let existing = directory.join(CLUSTER_FILE).exists();
-    if existing {
+    let mount_point = if existing {
         let cluster = DevCluster::open(&directory)?;
         check_not_running(&cluster)?;
-        check_counts(&cluster, counts)?;
+        check_counts(&cluster, arguments)?;
         // Before anything is written, so that the program that made the cluster can still run it.
         for node in cluster.nodes.iter().filter(|node| node.name.role == Role::Meta) {
             dfs_meta::service::check_format(&node.section.data)?;
         }
+        usable_again(&cluster, &arguments.mount_point)?
     } else {
         check_new_directory(&directory)?;
-    }
-    let mount_point = if existing {
-        usable_again(&DevCluster::open(&directory)?, mount_point)?
-    } else {
-        check_mount_point(mount_point)?
+        check_mount_point(&arguments.mount_point)?
     };
     if mount_point.starts_with(&directory) || directory.starts_with(&mount_point) {
         return Err(Failure::usage(format!(
@@ -96,17 +92,17 @@ pub(crate) fn run(mount_point: &Path, data: Option<PathBuf>, counts: Counts) -> 
     if existing {
         DevCluster::open(&directory)?.nodes.iter().try_for_each(check_port)?;
     } else {
-        create(&directory, counts)?;
+        create(&directory, arguments)?;
     }
     let cluster = DevCluster::open(&directory)?;
     cluster.remember_mount_point(&mount_point)?;
-    if counts.has_gateway {
+    if arguments.gateway {
         cluster.add_gateway()?;
     }
     cluster.assign_metrics(&cluster.names())?;
     let mut started = Children::default();
     // As in /tmp, all users may make buckets, and only remove their own.
-    let root_mode = (counts.has_gateway && !existing).then_some(0o1777);
+    let root_mode = (arguments.gateway && !existing).then_some(0o1777);
     match start_cluster(&cluster, &mount_point, root_mode, &mut started) {
         Ok(health) => {
             known::remember(&directory);
@@ -144,18 +140,14 @@ fn check_not_running(cluster: &DevCluster) -> Outcome<()> {
     )))
 }
 
-fn check_counts(cluster: &DevCluster, counts: Counts) -> Outcome<()> {
-    if counts.is_byzantine && !config::read(&cluster.cluster_file())?.config.byzantine {
+fn check_counts(cluster: &DevCluster, arguments: &UpArgs) -> Outcome<()> {
+    if arguments.byzantine && !config::read(&cluster.cluster_file())?.config.byzantine {
         return Err(Failure::usage(format!(
             "the cluster in {} is not in Byzantine mode; choose another --data, or see: dfs meta convert --help",
             cluster.directory().display()
         )));
     }
-    for (role, wanted) in [
-        (Role::Meta, counts.meta),
-        (Role::Storage, counts.storage),
-        (Role::Keys, counts.keys),
-    ] {
+    for (role, wanted) in counts(arguments) {
         let have = cluster.count(role);
         if wanted.is_some_and(|wanted| wanted as usize != have) {
             return Err(Failure::usage(format!(
@@ -206,52 +198,42 @@ fn check_port(node: &DevNode) -> Outcome<()> {
     }
 }
 
-fn create(directory: &Path, counts: Counts) -> Outcome<()> {
-    let (is_byzantine, meta) = (counts.is_byzantine, counts.is_byzantine.then_some(MEMBERS as u32));
-    let counts = [meta.or(counts.meta), counts.storage, counts.keys].map(|count| count.unwrap_or(DEFAULT_COUNT));
-    let addresses = ports::free(counts.iter().sum::<u32>() as usize, &[]).context("no free port on 127.0.0.1")?;
-    let mut addresses = addresses.into_iter();
-    let [meta, storage, keys] = counts.map(|count| {
-        let numbered = (1..=u64::from(count)).zip(&mut addresses);
-        numbered
-            .map(|(id, address)| Member {
-                id,
-                address: address.into(),
-            })
-            .collect()
-    });
+fn create(directory: &Path, arguments: &UpArgs) -> Outcome<()> {
+    let mut servers = Vec::new();
+    for (role, count) in counts(arguments) {
+        let count = match role {
+            Role::Meta if arguments.byzantine => MEMBERS,
+            _ => count.unwrap_or(DEFAULT_COUNT) as usize,
+        };
+        let addresses = ports::free(count, &[]).context("no free port on 127.0.0.1")?;
+        servers.extend(numbered(role, addresses.into_iter().map(Into::into)));
+    }
+    let cluster = Description {
+        servers,
+        is_byzantine: arguments.byzantine,
+        follows_moves: false,
+    };
     // `cluster.toml` is written last. The next `up` would refuse a directory without it, so remove
     // an incomplete one. The directory was empty or missing before.
-    init::create(
-        directory,
-        &Members {
-            meta,
-            storage,
-            keys,
-            is_byzantine,
-        },
-        None,
-    )
-    .inspect_err(|_| {
+    writer::create(directory, &cluster, None).inspect_err(|_| {
         let _ = fs::remove_dir_all(directory);
-    })?;
-    Ok(())
+    })
 }
 
 /// The processes that this `up` has started.
 #[derive(Debug, Default)]
-struct Children(Vec<(String, Child, Process)>);
+struct Children(Vec<(String, Child)>);
 
 impl Children {
     fn stop(&mut self, cluster: &DevCluster) {
         let mounted = cluster.is_mounted().unwrap_or(false);
-        if mounted && self.0.iter().any(|(name, ..)| name == MOUNT) {
+        if mounted && self.0.iter().any(|(name, _)| name == MOUNT) {
             let _ = cluster
                 .mount_point()
                 .map(|path| dfs_fuse::unmount(&path, IfInUse::Detach));
         }
-        for (name, child, process) in &mut self.0 {
-            process.signal(Signal::KILL);
+        for (name, child) in &mut self.0 {
+            let _ = child.kill();
             let _ = child.wait();
             cluster.forget_process(name);
         }
@@ -259,7 +241,7 @@ impl Children {
 
     /// Fails if any of them has ended, with the end of its log.
     fn check(&mut self, cluster: &DevCluster) -> Outcome<()> {
-        for (name, child, _) in &mut self.0 {
+        for (name, child) in &mut self.0 {
             if let Some(status) = child.try_wait()? {
                 return Err(node_failed(cluster, name, &format!("ended ({status})")));
             }
@@ -301,20 +283,17 @@ fn start_cluster(
 ) -> Outcome<Health> {
     let start = Instant::now();
     for node in &cluster.nodes {
-        let (child, process) = start_node(cluster, node)?;
-        started.0.push((node.name.to_string(), child, process));
+        started.0.push((node.name.to_string(), start_node(cluster, node)?));
     }
     let opening: Duration = cluster.nodes.iter().map(|node| opening_time(&node.section.data)).sum();
     wait_for(cluster, started, start, UP_BOUND + opening, status::usable)?;
     give_root_to_caller(cluster)?;
-    let (child, process) = start_mount(cluster, mount_point)?;
-    started.0.push((MOUNT.to_owned(), child, process));
+    started.0.push((MOUNT.to_owned(), start_mount(cluster, mount_point)?));
     if let Some(mode) = root_mode {
         fs::set_permissions(mount_point, fs::Permissions::from_mode(mode))?;
     }
     if let Some(address) = cluster.gateway() {
-        let (child, process) = start_gateway(cluster, address)?;
-        started.0.push((GATEWAY.to_owned(), child, process));
+        started.0.push((GATEWAY.to_owned(), start_gateway(cluster, address)?));
     }
     let healthy = |status: &ClusterStatus| status::view(status).health == Health::Ok;
     let bound = UP_BOUND.max(start.elapsed() + HEALTHY_BOUND);
@@ -330,10 +309,7 @@ fn start_cluster(
 /// How long a server may take to open the data under `path`.
 fn opening_time(path: &Path) -> Duration {
     match fs::metadata(path) {
-        Ok(found) if found.is_dir() => {
-            let entries = fs::read_dir(path).into_iter().flatten().flatten();
-            entries.map(|entry| opening_time(&entry.path())).sum()
-        }
+        Ok(found) if found.is_dir() => files::entries(path).map(|entry| opening_time(&entry)).sum(),
         Ok(found) => OPENING_PER_GIB.mul_f64(found.len() as f64 / f64::from(1 << 30)),
         Err(_) => Duration::ZERO,
     }
@@ -406,82 +382,49 @@ fn wait_for(
     })
 }
 
-fn start_node(cluster: &DevCluster, node: &DevNode) -> Outcome<(Child, Process)> {
-    let name = node.name.to_string();
-    let log = Log::open(&cluster.log_file(&name))?;
-    let mut command = Command::new(std::env::current_exe()?);
-    let metrics = cluster.metrics().get(&name).map(ToString::to_string);
-    command
-        .arg(node.name.role.as_str())
-        .arg("--own-session")
-        .arg("--config")
-        .arg(&node.file)
-        .args(metrics.iter().flat_map(|address| ["--metrics", address]))
-        .env_remove("DFS_CLUSTER")
-        .current_dir("/")
-        .stdin(Stdio::null())
-        .stdout(Stdio::null());
-    let child = log
-        .attach(&mut command)?
-        .spawn()
-        .with_context(|| format!("cannot start {name}"))?;
-    remember(cluster, &name, child)
-}
-
-fn remember(cluster: &DevCluster, name: &str, mut child: Child) -> Outcome<(Child, Process)> {
+/// Starts a process with its log and its metrics, and remembers it. `what` names it in an error.
+fn spawn(cluster: &DevCluster, name: &str, what: &str, command: &mut Command) -> Outcome<(Child, Log)> {
+    if let Some(address) = cluster.metrics().get(name) {
+        command.arg("--metrics").arg(address.to_string());
+    }
+    let log = Log::open(&cluster.log_file(name))?;
+    let mut child = log.spawn(command, what)?;
     let Some(process) = Process::of(child.id()) else {
         let status = child.wait()?;
         return Err(node_failed(cluster, name, &format!("ended ({status})")));
     };
     cluster.remember_process(name, process)?;
-    Ok((child, process))
+    Ok((child, log))
 }
 
-fn start_mount(cluster: &DevCluster, mount_point: &Path) -> Outcome<(Child, Process)> {
-    start_client(
-        cluster,
-        MOUNT,
-        mounting::foreground_command(&cluster.cluster_file(), mount_point)?,
-    )
+fn start_node(cluster: &DevCluster, node: &DevNode) -> Outcome<Child> {
+    let name = node.name.to_string();
+    let mut command = daemon::command(&[node.name.role.as_str(), "--own-session", "--config"])?;
+    command.arg(&node.file).env_remove("DFS_CLUSTER").stdout(Stdio::null());
+    spawn(cluster, &name, &name, &mut command).map(|(child, _)| child)
 }
 
-fn start_gateway(cluster: &DevCluster, address: SocketAddr) -> Outcome<(Child, Process)> {
-    let mut command = Command::new(std::env::current_exe()?);
-    command
-        .args([
-            "gateway",
-            "--own-session",
-            "--grace",
-            "0",
-            "--listen",
-            &address.to_string(),
-            "--cluster",
-        ])
-        .arg(cluster.cluster_file())
-        .current_dir("/")
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped());
-    start_client(cluster, GATEWAY, command)
+fn start_mount(cluster: &DevCluster, mount_point: &Path) -> Outcome<Child> {
+    let mut command = mounting::foreground_command(&cluster.cluster_file(), mount_point)?;
+    start_client(cluster, MOUNT, &mut command)
 }
 
-fn start_client(cluster: &DevCluster, name: &str, mut command: Command) -> Outcome<(Child, Process)> {
-    if let Some(address) = cluster.metrics().get(name) {
-        command.arg("--metrics").arg(address.to_string());
-    }
-    let log = Log::open(&cluster.log_file(name))?;
-    let child = log
-        .attach(&mut command)?
-        .spawn()
-        .with_context(|| format!("cannot start the {name}"))?;
-    let (mut child, process) = remember(cluster, name, child)?;
+fn start_gateway(cluster: &DevCluster, address: SocketAddr) -> Outcome<Child> {
+    let address = address.to_string();
+    let mut command = daemon::command(&["gateway", "--own-session", "--grace", "0", "--listen", &address])?;
+    start_client(cluster, GATEWAY, command.arg("--cluster").arg(cluster.cluster_file()))
+}
+
+fn start_client(cluster: &DevCluster, name: &str, command: &mut Command) -> Outcome<Child> {
+    let (mut child, log) = spawn(cluster, name, &format!("the {name}"), command)?;
     daemon::wait_ready(&mut child, &log).inspect_err(|_| cluster.forget_process(name))?;
-    Ok((child, process))
+    Ok(child)
 }
 
 /// Starts one process of an existing cluster.
 pub(crate) fn start_one(cluster: &DevCluster, name: &str) -> Outcome {
     cluster.check_name(name)?;
-    if let Some(process) = cluster.process(name).filter(|process| process.is_alive()) {
+    if let Some(process) = cluster.live_process(name) {
         return Err(Failure::new(format!("{name} is running already (pid {})", process.pid)));
     }
     cluster.assign_metrics(&[name.to_owned()])?;
@@ -494,8 +437,7 @@ pub(crate) fn start_one(cluster: &DevCluster, name: &str) -> Outcome {
         return Ok(Code::Ok);
     };
     check_port(node)?;
-    let (child, process) = start_node(cluster, node)?;
-    let mut started = Children(vec![(name.to_owned(), child, process)]);
+    let mut started = Children(vec![(name.to_owned(), start_node(cluster, node)?)]);
     let (start, bound) = (Instant::now(), START_BOUND + opening_time(&node.section.data));
     // The node is listening once nobody else can bind its port.
     while UdpSocket::bind(node.section.listen).is_ok() {

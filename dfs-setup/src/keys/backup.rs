@@ -16,7 +16,7 @@ use dfs_keys::backup::Backup;
 use serde::Serialize;
 
 use crate::args::keys::BackupArgs;
-use crate::init;
+use crate::writer;
 
 #[derive(Debug, Serialize)]
 struct ListView {
@@ -79,7 +79,7 @@ async fn lock(client: &AdminClient, loaded: &ClusterFile, arguments: &BackupArgs
     let master = Snapshot::take(client).await?.newest()?.master;
     let root = match &arguments.root_key {
         Some(file) => Some(RootKey::load(file)?),
-        None => init::root_key(loaded.path.parent().unwrap_or(Path::new("/"))).ok(),
+        None => writer::root_key(loaded.path.parent().unwrap_or(Path::new("/"))).ok(),
     };
     let (to, salt) = if arguments.custodians {
         let custodians = master.and_then(|master| master.custodians);

@@ -7,15 +7,16 @@ use anyhow::Context;
 use dfs_command::config::{self, ADMIN_CREDENTIALS};
 use dfs_command::files::{self, CLUSTER_FILE};
 use dfs_command::prompt::read_passphrase;
-use dfs_command::{Code, Failure, Outcome, moment, output};
+use dfs_command::{Code, Failure, Outcome, addresses, moment, output};
 use dfs_common::config::ClusterConfig;
-use dfs_common::{CertificateIssue, MetaId, NodeName, Role};
-use dfs_crypto::{CertificateAuthority, Keyring, Recipient, RootKey, passphrase};
+use dfs_common::{CertificateIssue, NodeName, Role};
+use dfs_crypto::{CertificateAuthority, Recipient, RootKey, passphrase};
 use dfs_keys::backup::{Backup, Contents};
+use itertools::Itertools;
 
 use crate::args::keys::RestoreArgs;
-use crate::init;
-use crate::servers::moving;
+use crate::description;
+use crate::writer::{self, Writer};
 
 /// A key backup that is ready to be restored.
 pub(crate) struct OpenBackup {
@@ -51,7 +52,7 @@ impl OpenBackup {
     /// Gives the keys to a new key server.
     pub(crate) fn plant(&self, credentials: &Path) -> Outcome<()> {
         if let Some(root) = self.root.as_ref().filter(|_| self.contents.has_files_key) {
-            Keyring::from(root).save(credentials).context("files.key")?;
+            writer::save_files_key(credentials, root)?;
         }
         let place = (!is_automatic(&self.file, &self.contents)).then(|| super::backup::place_of(&self.file));
         Ok(self
@@ -61,22 +62,19 @@ impl OpenBackup {
 }
 
 pub fn run(arguments: &RestoreArgs) -> Outcome {
-    let moves = init::parse_members(&arguments.keys)?;
+    let moves = description::parse_servers(Role::Keys, &arguments.keys, addresses::parse)?;
     let (file, backup) = latest(&arguments.file)?;
-    let directory = arguments
-        .directory
-        .as_ref()
-        .filter(|_| !arguments.rehearse)
-        .map(std::path::absolute)
-        .transpose()?;
-    let known = directory
-        .as_deref()
-        .map(|directory| existing(directory, &backup))
-        .transpose()?
-        .flatten();
+    let (directory, known) = match &arguments.directory {
+        Some(directory) if !arguments.rehearse => {
+            let directory = std::path::absolute(directory)?;
+            let known = existing(&directory, &backup)?;
+            (Some(directory), known)
+        }
+        _ => (None, None),
+    };
     let mut unsealed = OpenBackup::new((file, backup), &arguments.shares)?;
     let has_root = unsealed.root.is_some();
-    unsealed.root = unsealed.root.or_else(|| init::root_key(directory.as_ref()?).ok());
+    unsealed.root = unsealed.root.or_else(|| writer::root_key(directory.as_ref()?).ok());
     let OpenBackup {
         file,
         backup,
@@ -97,31 +95,24 @@ pub fn run(arguments: &RestoreArgs) -> Outcome {
 
     check_authority(&directory, contents)?;
     let mut cluster = known.clone().unwrap_or_else(|| cluster_file(backup, contents));
-    for (name, at) in init::named(Role::Keys, &moves) {
+    for (name, at) in &moves {
         if !cluster.keys.iter().any(|server| server.id == name.number) {
             return Err(Failure::usage(format!("the cluster has no {name}")));
         }
-        cluster.set_address(name, at);
+        cluster.set_address(*name, at.clone());
     }
     if known.is_some() {
-        for member in &moves {
-            moving::change_files(
-                &directory.join(CLUSTER_FILE),
-                NodeName::new(Role::Keys, member.id),
-                &member.address,
-            )?;
+        for (name, at) in &moves {
+            writer::change_files(&directory.join(CLUSTER_FILE), *name, at)?;
         }
     }
-    write_administration(&directory, &cluster, contents, root.as_ref())?;
-    for (name, at) in cluster
-        .servers()
-        .filter(|(name, _)| name.role == Role::Keys && !arguments.no_servers)
-    {
-        let member = (name, issue_of(contents, MetaId(name.number)), &at);
+    let authority = write_administration(&directory, &cluster, contents, root.as_ref())?;
+    let writer = Writer::new(&cluster, &authority, None);
+    let key_servers = cluster.servers().filter(|(name, _)| name.role == Role::Keys);
+    for (name, at) in key_servers.filter(|_| !arguments.no_servers) {
+        let member = (name, issue_of(contents, name), &at);
         let data = Some(arguments.data.as_deref().unwrap_or("data"));
-        moving::write_successor(&directory, &cluster, member, data, |credentials| {
-            unsealed.plant(credentials)
-        })?;
+        writer.replace_server(&directory, member, data, |credentials| unsealed.plant(credentials))?;
     }
     if known.is_none() {
         config::write(&directory.join(CLUSTER_FILE), &cluster)?;
@@ -143,7 +134,7 @@ fn is_automatic(file: &Path, contents: &Contents) -> bool {
 /// Anybody can seal a backup, but only a key server can put the authority's key into it. The
 /// directory's authority would certify servers with whatever keys a forged backup has.
 fn check_authority(directory: &Path, contents: &Contents) -> Outcome<()> {
-    if init::authority(directory).is_err() {
+    if writer::authority(directory).is_err() {
         return Ok(());
     }
     let key = contents.authority()?.expose_key();
@@ -197,10 +188,7 @@ fn latest(path: &Path) -> Outcome<(PathBuf, Backup)> {
         Some((file, backup))
     });
     let all: Vec<_> = read.collect();
-    if all
-        .windows(2)
-        .any(|pair| pair[0].1.header.cluster != pair[1].1.header.cluster)
-    {
+    if !all.iter().map(|(_, backup)| backup.header.cluster).all_equal() {
         return Err(Failure::usage(format!(
             "{} has backups of several clusters; name a file",
             path.display()
@@ -260,12 +248,8 @@ fn cluster_file(backup: &Backup, contents: &Contents) -> ClusterConfig {
 
 /// The server may have been replaced any number of times since the backup. The clock's count of
 /// seconds is above that, and above the issue of an earlier restore.
-fn issue_of(contents: &Contents, server: MetaId) -> CertificateIssue {
-    let known = contents
-        .revoked
-        .get(&NodeName::new(Role::Keys, server.0))
-        .copied()
-        .unwrap_or_default();
+fn issue_of(contents: &Contents, server: NodeName) -> CertificateIssue {
+    let known = contents.revoked.get(&server).copied().unwrap_or_default();
     known
         .next()
         .max(CertificateIssue(u32::try_from(moment::now().to_parts().0).unwrap_or(0)))
@@ -277,13 +261,14 @@ fn write_administration(
     cluster: &ClusterConfig,
     contents: &Contents,
     root: Option<&RootKey>,
-) -> Outcome<()> {
-    if init::authority(directory).is_err() {
-        init::give_authority(&contents.authority()?, &directory.join("ca"))?;
+) -> Outcome<CertificateAuthority> {
+    if writer::authority(directory).is_err() {
+        writer::save_authority(&directory.join("ca"), &contents.authority()?)?;
     }
-    if let Some(root) = root.filter(|_| init::root_key(directory).is_err()) {
+    if let Some(root) = root.filter(|_| writer::root_key(directory).is_err()) {
         root.save(&directory.join("root.key")).context("root key")?;
     }
+    let authority = writer::authority(directory)?;
     for (role, at) in [
         (Role::Client, directory.join(&cluster.credentials)),
         (Role::Admin, directory.join(ADMIN_CREDENTIALS)),
@@ -291,9 +276,8 @@ fn write_administration(
         if !at.join("cert.pem").exists() {
             let name = NodeName::new(role, 1);
             let issue = contents.revoked.get(&name).copied().unwrap_or_default();
-            dfs_command::files::make_private(&at)?;
-            init::certify(&init::authority(directory)?, (name, issue), cluster)?.save(&at)?;
+            Writer::new(cluster, &authority, None).issue(&at, name, issue)?;
         }
     }
-    Ok(())
+    Ok(authority)
 }

@@ -2,44 +2,43 @@
 
 use std::path::Path;
 
-use anyhow::Context;
 use dfs_command::files::{self, CLUSTER_FILE};
-use dfs_command::{Code, Failure, Outcome, config, output};
+use dfs_command::{Code, Failure, Outcome, addresses, config, output};
 use dfs_common::Role;
-use dfs_common::config::ClusterConfig;
-use dfs_crypto::Keyring;
 
-use crate::init;
+use crate::description::{self, Description, Server};
+use crate::writer::{self, Writer};
 
 pub fn run(directory: &Path, servers: &[String], data: Option<&str>) -> Outcome {
-    let members = init::parse_members(servers)?;
+    let members = description::parse_servers(Role::Keys, servers, addresses::parse)?;
     let path = directory.join(CLUSTER_FILE);
     let cluster = config::read(&path)?.config;
     if !cluster.keys.is_empty() {
         return Err(Failure::new(format!("{} names key servers already", path.display())));
     }
-    let servers: Vec<_> = cluster.servers().chain(init::named(Role::Keys, &members)).collect();
-    dfs_command::addresses::check_together(servers.iter().map(|(name, at)| (*name, at.address)))?;
-    let cluster = ClusterConfig {
-        byzantine: cluster.byzantine,
-        ..ClusterConfig::new(cluster.cluster_id()?, servers)
+    let extended = Description {
+        servers: cluster.servers().chain(members.iter().cloned()).collect(),
+        is_byzantine: cluster.byzantine,
+        follows_moves: false,
     };
-    let ring = Keyring::from(&init::root_key(directory)?);
-    let table = |server: &dfs_command::addresses::Member| {
-        format!("\n[[keys]]\nid = {}\naddress = \"{}\"\n", server.id, server.address)
-    };
+    description::check_addresses(extended.servers.iter().cloned())?;
+    let cluster = extended.cluster_file(cluster.cluster_id()?);
+    let root = writer::root_key(directory)?;
+    let table = |(name, at): &Server| format!("\n[[keys]]\nid = {}\naddress = \"{at}\"\n", name.number);
     let tables: String = members.iter().map(table).collect();
     // The other servers renew their certificates there.
     for home in std::fs::read_dir(directory.join("nodes"))? {
-        let path = home?.path().join("node.toml");
+        let path = home?.path().join(files::NODE_FILE);
         if config::read(&path).is_ok_and(|node| node.config.keys.is_empty()) {
             files::replace(&path, &(files::read_text(&path)? + &tables))?;
         }
     }
-    for member in &members {
-        let home = init::write_key_server(directory, &cluster, member, data)?;
+    for (name, at) in members {
+        let home = writer::home(directory, name);
+        let file = description::node_file(&cluster, description::node(name, &at, data));
+        Writer::new(&cluster, &writer::authority(directory)?, None).add_server(&home, name, file)?;
         // They wrap the keys of the existing files again.
-        ring.save(&home.join("credentials")).context("files.key")?;
+        writer::save_files_key(&home.join("credentials"), &root)?;
     }
     files::replace(&path, &(files::read_text(&path)? + &tables))?;
     output::line(&format!(

@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 
 use dfs_admin::Admin;
 use dfs_admin::machine::tokens;
-use dfs_command::addresses::Member;
 use dfs_command::files::{self, CLUSTER_FILE};
 use dfs_command::{Code, Failure, Outcome, block_on, config, output};
 use dfs_common::Role;
@@ -18,7 +17,8 @@ use super::home::Home;
 use super::services;
 use super::setup::{Attempt, Setup};
 use crate::args::machines::BootstrapArgs;
-use crate::init::{self, Members};
+use crate::description::{Description, Server, numbered};
+use crate::writer;
 
 const GROUP_SIZE: u16 = 3;
 const TOKEN_SECONDS: u32 = 24 * 60 * 60;
@@ -59,13 +59,9 @@ pub fn bootstrap(arguments: &BootstrapArgs) -> Outcome {
                 store.node, store.cluster
             )));
         }
-        let members = members(&setup, arguments)?;
+        let cluster = describe(&setup, arguments)?;
         files::replace(&unfinished, "")?;
-        let mut cluster = init::create_members(&home.directory, &members, &|cluster, name, at| {
-            setup.node_file(&home, cluster, name, at.address.port())
-        })?;
-        cluster.follow_moves = true;
-        config::write(&file, &cluster)?;
+        writer::create_with(&home.directory, &cluster, &|name, at| setup.node(&home, name, at))?;
     }
     services::start(&home)?;
     // A machine that joins gets the servers of which the leader knows that they share this one.
@@ -105,21 +101,18 @@ pub fn bootstrap(arguments: &BootstrapArgs) -> Outcome {
     Ok(Code::Ok)
 }
 
-fn members(setup: &Setup, arguments: &BootstrapArgs) -> Outcome<Members> {
-    let member = |(id, port)| Member {
-        id,
-        address: setup.address.with_port(port),
-    };
-    let group = |role| -> Outcome<Vec<Member>> {
+fn describe(setup: &Setup, arguments: &BootstrapArgs) -> Outcome<Description> {
+    let at = |port| setup.address.with_port(port);
+    let group = |role| -> Outcome<Vec<Server>> {
         let size = GROUP_SIZE + u16::from(role == Role::Meta && arguments.byzantine);
         let ports = setup.port(role)..setup.port(role) + size;
         ports.clone().try_for_each(|port| setup.check_port(port))?;
-        Ok((1..).zip(ports).map(member).collect())
+        Ok(numbered(role, ports.map(at)))
     };
-    Ok(Members {
-        meta: group(Role::Meta)?,
-        storage: (1..).zip(setup.disks.keys().copied()).map(member).collect(),
-        keys: group(Role::Keys)?,
+    let storage = numbered(Role::Storage, setup.disks.keys().copied().map(at));
+    Ok(Description {
+        servers: [group(Role::Meta)?, storage, group(Role::Keys)?].concat(),
         is_byzantine: arguments.byzantine,
+        follows_moves: true,
     })
 }

@@ -10,6 +10,7 @@ use dfs_command::config::{self, SYSTEM_DIRECTORY};
 use dfs_command::{Failure, Outcome, files};
 use dfs_common::NodeName;
 use dfs_common::config::NodeSection;
+use itertools::Itertools;
 use nix::unistd::User;
 
 const SYSTEM_SERVERS: &str = "/var/lib/dfs";
@@ -96,17 +97,14 @@ impl Home {
     }
 
     pub(crate) fn file_of(&self, server: NodeName) -> PathBuf {
-        self.of(server).join("node.toml")
+        self.of(server).join(files::NODE_FILE)
     }
 
     /// The servers whose directories are complete, each with the absolute path of its data.
     pub fn servers(&self) -> Outcome<Vec<(NodeName, NodeSection)>> {
         let entries = fs::read_dir(&self.servers).with_context(|| format!("cannot read {}", self.servers.display()))?;
-        let mut names: Vec<NodeName> = entries
-            .flatten()
-            .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
-            .collect();
-        names.sort();
+        let names = entries.flatten().filter_map(|entry| config::server_in(&entry.path()));
+        let complete = names.filter(|&name| self.file_of(name).exists());
         let read = |name| {
             let file = self.file_of(name);
             let mut node = match config::node_as_written(&file) {
@@ -117,11 +115,7 @@ impl Home {
             node.data = self.of(name).join(node.data);
             Ok((name, node))
         };
-        names
-            .into_iter()
-            .filter(|&name| self.file_of(name).exists())
-            .map(read)
-            .collect()
+        complete.sorted().map(read).collect()
     }
 
     /// Gives a directory and all in it to the servers' account, unless it has that already. So root

@@ -9,11 +9,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use dfs_admin::members::entrance::Entrance;
-use dfs_command::config::{self, ADMIN_CREDENTIALS};
 use dfs_command::files::{self, CLUSTER_FILE};
-use dfs_command::{Code, Failure, Outcome, block_on, output};
+use dfs_command::{Code, Failure, Outcome, block_on, config, output};
 use dfs_common::Role;
-use dfs_common::config::ClusterConfig;
+use dfs_common::config::{ClusterConfig, HostPort};
 use dfs_common::wire::machines::{Candidate, KeyFile, MachineAdmission, MachineApplication};
 use dfs_common::wire::members::{Confidential, GuestRequest, GuestResponse};
 use dfs_crypto::certificate::{Applicant, Fingerprint, read_certificate};
@@ -23,6 +22,7 @@ use super::home::Home;
 use super::setup::{Attempt, Setup};
 use super::{departed, services};
 use crate::args::machines::JoinArgs;
+use crate::{description, writer};
 
 const ROLES: [Role; 5] = [Role::Meta, Role::Keys, Role::Storage, Role::Client, Role::Admin];
 
@@ -102,7 +102,7 @@ fn apply(home: &Home, entrance: &Entrance, secret: Confidential, arguments: &Joi
         .context("the token names no server")?;
     let verdict = departed::clear_away(home)?;
     let setup = Setup::new(&arguments.machine, home, toward, attempt)?;
-    dfs_command::files::make_private(pending)?;
+    files::make_private(pending)?;
     let (mut applicants, mut keys) = (BTreeMap::new(), BTreeMap::new());
     for role in ROLES {
         let applicant = Applicant::kept_at(&key_file(pending, role))?;
@@ -136,14 +136,13 @@ fn apply(home: &Home, entrance: &Entrance, secret: Confidential, arguments: &Joi
         admission: &admission,
         recipient,
     };
-    let installed = files::replace(&pending.join(ADMITTED), "")
-        .and_then(|()| {
-            verdict
-                .revise(home, &admission.servers)
-                .map_err(|failure| failure.error)
-        })
-        .and_then(|()| installer.install(&applicants))
-        .and_then(|()| files::replace(&pending.join(INSTALLED), ""));
+    let complete = || -> Outcome<()> {
+        files::replace(&pending.join(ADMITTED), "")?;
+        verdict.revise(home, &admission.servers)?;
+        installer.install(&applicants)?;
+        Ok(files::replace(&pending.join(INSTALLED), "")?)
+    };
+    let installed = complete().map_err(|failure| failure.error);
     installed.context("the join is not complete; remove the cause and repeat the command")?;
     Ok(())
 }
@@ -156,7 +155,7 @@ struct Installer<'a> {
 }
 
 impl Installer<'_> {
-    fn install(&self, applicants: &BTreeMap<Role, Applicant>) -> anyhow::Result<()> {
+    fn install(&self, applicants: &BTreeMap<Role, Applicant>) -> Outcome<()> {
         let mut storage_ports = self.setup.disks.keys().copied();
         for (name, certificate) in &self.admission.members {
             let applicant = applicants.get(&name.role).context("a role is unknown")?;
@@ -165,52 +164,39 @@ impl Installer<'_> {
             (cluster.follow_moves, cluster.byzantine) = (true, self.admission.byzantine);
             let port = match name.role {
                 Role::Admin | Role::Client => {
-                    self.install_tools(&credentials, &cluster)?;
+                    writer::save_credentials(&writer::credentials_of(&self.home.directory, name.role), &credentials)?;
+                    config::write(&self.home.directory.join(CLUSTER_FILE), &cluster)?;
                     continue;
                 }
                 Role::Storage => storage_ports.next().context("there are more nodes than disks")?,
                 Role::Meta | Role::Keys => self.setup.port(name.role),
             };
-            cluster.set_address(*name, self.setup.address.with_port(port));
-            self.install_server(&credentials, &cluster, port)?;
+            let at = self.setup.address.with_port(port);
+            cluster.set_address(*name, at.clone());
+            self.install_server(&credentials, &cluster, &at)?;
         }
         Ok(())
     }
 
-    fn install_tools(&self, credentials: &Credentials, cluster: &ClusterConfig) -> anyhow::Result<()> {
-        let is_admin = credentials.name().role == Role::Admin;
-        let directory = self
-            .home
-            .directory
-            .join(if is_admin { ADMIN_CREDENTIALS } else { "credentials" });
-        dfs_command::files::make_private(&directory)?;
-        credentials.save(&directory)?;
-        config::write(&self.home.directory.join(CLUSTER_FILE), cluster)
-    }
-
-    fn install_server(&self, credentials: &Credentials, cluster: &ClusterConfig, port: u16) -> anyhow::Result<()> {
+    fn install_server(&self, credentials: &Credentials, cluster: &ClusterConfig, at: &HostPort) -> Outcome<()> {
         let name = credentials.name();
         let (directory, file) = (self.home.of(name), self.home.file_of(name));
-        let secrets = directory.join("credentials");
         // This machine had the place before. What it knew then must not vote again.
-        if Credentials::load(&secrets).is_ok_and(|it| it.issue() != credentials.issue()) {
+        if Credentials::load(&directory.join("credentials")).is_ok_and(|it| it.issue() != credentials.issue()) {
             departed::put_aside(self.home, name)?;
         } else if file.exists() {
             return Ok(());
         }
-        dfs_command::files::make_private(&secrets)?;
-        credentials.save(&secrets)?;
-        let is_own = |key: KeyFile| {
-            name.role
-                == if key == KeyFile::Metadata {
-                    Role::Meta
-                } else {
-                    Role::Keys
-                }
+        let is_own = |key: KeyFile| match key {
+            KeyFile::Metadata => name.role == Role::Meta,
+            KeyFile::Authority | KeyFile::Files => name.role == Role::Keys,
         };
-        for (key, sealed) in self.admission.keys.iter().filter(|(key, _)| is_own(*key)) {
-            envelope::save_file(&self.recipient, &secrets, *key, sealed)?;
-        }
-        config::write(&file, &self.setup.node_file(self.home, cluster, name, port)?)
+        writer::write_server(&directory, |secrets| {
+            writer::save_credentials(secrets, credentials)?;
+            for (key, sealed) in self.admission.keys.iter().filter(|(key, _)| is_own(*key)) {
+                envelope::save_file(&self.recipient, secrets, *key, sealed)?;
+            }
+            Ok(description::node_file(cluster, self.setup.node(self.home, name, at)?))
+        })
     }
 }

@@ -88,18 +88,15 @@ pub(crate) fn start_one(home: &Home, name: NodeName, node: &NodeSection) -> Outc
     }
     // The new process could get the same pid.
     let _ = fs::remove_file(stop_mark(home, name));
-    let mut command = Command::new(std::env::current_exe()?);
-    command
-        .args(["serve", "--own-session", "--say-ready", "--config"])
-        .arg(home.file_of(name));
-    command.current_dir("/").stdin(Stdio::null()).stdout(Stdio::piped());
+    let mut command = daemon::command(&["serve", "--own-session", "--say-ready", "--config"])?;
+    command.arg(home.file_of(name));
     // The server's account can put a link there.
     let log = Log::open_with(&home.of(name).join("log"), rustix::fs::OFlags::NOFOLLOW)?;
     home.hand_over(log.path())?;
     if let Some(account) = &home.account {
         command.uid(account.uid.as_raw()).gid(account.gid.as_raw());
     }
-    let mut child = log.attach(&mut command)?.spawn().context("cannot start its process")?;
+    let mut child = log.spawn(&mut command, "its process")?;
     files::replace(&pid_file(home, name), &child.id().to_string())?;
     daemon::wait_ready(&mut child, &log)
 }
@@ -134,15 +131,11 @@ fn pid_file(home: &Home, name: NodeName) -> PathBuf {
 
 /// The server's process in the background. After a boot, another program may have the pid.
 fn running(home: &Home, name: NodeName) -> Option<Process> {
-    // A command may have been killed before it noted the pid.
-    let lock = || {
-        Some(
-            home.of(name)
-                .join(config::node_as_written(&home.file_of(name))?.data)
-                .join("LOCK"),
-        )
-    };
-    named_in(home, name, &pid_file(home, name)).or_else(|| named_in(home, name, &lock()?))
+    named_in(home, name, &pid_file(home, name)).or_else(|| {
+        // A command may have been killed before it noted the pid.
+        let data = config::node_as_written(&home.file_of(name))?.data;
+        named_in(home, name, &home.of(name).join(data).join("LOCK"))
+    })
 }
 
 fn named_in(home: &Home, name: NodeName, pid_file: &Path) -> Option<Process> {

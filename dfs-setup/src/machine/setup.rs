@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use dfs_command::system::process;
-use dfs_command::{Failure, Outcome, addresses, files, output};
-use dfs_common::config::{ClusterConfig, HostPort, NodeSection};
+use dfs_command::{Failure, Outcome, addresses, config, files, output};
+use dfs_common::config::{HostPort, NodeSection};
 use dfs_common::location::check_domain_name;
 use dfs_common::wire::machines::{DISKS_MAX, FoundStore};
 use dfs_common::{NodeName, Role, StorageId};
@@ -17,7 +17,7 @@ use dfs_daemon::server::disks;
 
 use super::home::Home;
 use crate::args::machines::MachineArgs;
-use crate::init;
+use crate::description;
 
 const DEFAULT_PORT: u16 = 7100;
 
@@ -72,8 +72,8 @@ impl Setup {
             disks: BTreeMap::new(),
             stores: Vec::new(),
         };
-        let mut free = (setup.port(Role::Storage)..setup.port(Role::Keys))
-            .filter(|&port| servers.iter().all(|(_, node)| node.listen.port() != port));
+        let is_unused = |port: &u16| servers.iter().all(|(_, node)| node.listen.port() != *port);
+        let mut free = (setup.port(Role::Storage)..setup.port(Role::Keys)).filter(is_unused);
         for disk in chosen_disks(arguments)? {
             let is_on_it = |(name, node): &&(NodeName, NodeSection)| {
                 name.role == Role::Storage && node.data.parent() == Some(disk.as_ref().unwrap_or(&home.of(*name)))
@@ -91,12 +91,8 @@ impl Setup {
             };
             setup.disks.insert(port, disk);
         }
-        let ports = setup
-            .disks
-            .keys()
-            .copied()
-            .chain([Role::Meta, Role::Keys].map(|role| setup.port(role)));
-        for port in ports.filter(|&port| servers.iter().all(|(_, node)| node.listen.port() != port)) {
+        let of_groups = [Role::Meta, Role::Keys].map(|role| setup.port(role));
+        for port in setup.disks.keys().copied().chain(of_groups).filter(is_unused) {
             setup.check_port(port)?;
         }
         Ok(setup)
@@ -128,28 +124,19 @@ impl Setup {
         )))
     }
 
-    /// The configuration of the server at this port. The directory of a store is made here, and
+    /// The settings of the server at this address. The directory of a store is made here, and
     /// only here, so that a server can tell a missing disk from an empty one.
-    pub(crate) fn node_file(
-        &self,
-        home: &Home,
-        cluster: &ClusterConfig,
-        name: NodeName,
-        port: u16,
-    ) -> anyhow::Result<ClusterConfig> {
-        let mut file = init::node_file(cluster, name, &self.address.with_port(port), None);
-        file.follow_moves = true;
-        if let Some(node) = &mut file.node {
-            (node.machine, node.rack, node.site) = (Some(self.name.clone()), self.rack.clone(), self.site.clone());
-            node.stand_in = name.role != Role::Storage && port != self.port(name.role);
-            if let Some(Some(disk)) = self.disks.get(&port) {
-                (node.data, node.data_must_exist) = (disk.join(name.to_string()), true);
-                files::make_directory(&node.data)?;
-                home.hand_over(&node.data)?;
-                fs::File::open(disk)?.sync_all()?;
-            }
+    pub(crate) fn node(&self, home: &Home, name: NodeName, at: &HostPort) -> Outcome<NodeSection> {
+        let (mut node, port) = (description::node(name, at, None), at.address.port());
+        (node.machine, node.rack, node.site) = (Some(self.name.clone()), self.rack.clone(), self.site.clone());
+        node.stand_in = name.role != Role::Storage && port != self.port(name.role);
+        if let Some(Some(disk)) = self.disks.get(&port) {
+            (node.data, node.data_must_exist) = (disk.join(name.to_string()), true);
+            files::make_directory(&node.data)?;
+            home.hand_over(&node.data)?;
+            fs::File::open(disk)?.sync_all()?;
         }
-        Ok(file)
+        Ok(node)
     }
 }
 
@@ -209,10 +196,7 @@ fn chosen_disks(arguments: &MachineArgs) -> Outcome<Vec<Option<PathBuf>>> {
 fn store_on(disk: &Path, port: u16) -> Outcome<Option<FoundStore>> {
     let mut found = None;
     for entry in fs::read_dir(disk)?.flatten() {
-        let name = entry
-            .file_name()
-            .to_str()
-            .and_then(|name| name.parse::<NodeName>().ok());
+        let name = config::server_in(&entry.path());
         let Some(name) = name.filter(|_| !files::is_empty(&entry.path()).unwrap_or(false)) else {
             continue;
         };

@@ -7,97 +7,54 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use dfs_command::config::{self, ADMIN_CREDENTIALS};
-use dfs_command::files::CLUSTER_FILE;
+use dfs_command::files::{CLUSTER_FILE, NODE_FILE};
 use dfs_command::{Code, Failure, Outcome, now, output};
 use dfs_common::{CertificateIssue, NodeName, Role};
-use dfs_crypto::Keyring;
-use dfs_crypto::certificate::{CertificateAuthority, Credentials};
+use dfs_crypto::certificate::Credentials;
 use dfs_crypto::term::{Renewal, Term};
+use itertools::Itertools;
 
 use crate::args::members::CredentialsVerb;
-use crate::init;
+use crate::writer::{self, Writer};
 
-/// Where a member's credentials are kept in the directory that `dfs init` made.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Member {
-    name: NodeName,
-    at: PathBuf,
-}
-
-/// Who signs the new certificates.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Authority {
-    Present,
-    /// One that replaces the present one.
-    New,
-}
+/// A member, and where its credentials are kept in the directory that `dfs init` made.
+type Member = (NodeName, PathBuf);
 
 pub fn run(verb: &CredentialsVerb) -> Outcome {
-    match verb {
-        CredentialsVerb::Renew {
-            directory,
-            names,
-            new_authority,
-            seconds,
-            issue,
-        } => {
-            let authority = if *new_authority {
-                Authority::New
-            } else {
-                Authority::Present
-            };
-            renew(directory, names, authority, (*seconds, issue.map(CertificateIssue)))
-        }
-    }
-}
-
-fn renew(
-    directory: &Path,
-    names: &[String],
-    signed_by: Authority,
-    (seconds, issue): (Option<u32>, Option<CertificateIssue>),
-) -> Outcome {
+    let CredentialsVerb::Renew {
+        directory,
+        names,
+        new_authority,
+        seconds,
+        issue,
+    } = verb;
     let directory = std::path::absolute(directory)?;
     let cluster = config::read(&directory.join(CLUSTER_FILE))?.config;
     let every = members(&directory, &cluster.credentials)?;
-    let chosen = match signed_by {
-        Authority::New => every,
-        Authority::Present => choose(every, names)?,
+    let chosen = if *new_authority { every } else { choose(every, names)? };
+    let root = writer::root_key(&directory)?;
+    let authority = if *new_authority {
+        put_aside(&directory)?;
+        writer::create_authority(&directory, cluster.cluster_id()?, &root)?
+    } else {
+        writer::authority(&directory)?
     };
-    let root = init::root_key(&directory)?;
-    let authority = match signed_by {
-        Authority::New => {
-            put_aside(&directory)?;
-            let authority = CertificateAuthority::generate(cluster.cluster_id()?).context("certificate authority")?;
-            init::save_authority(&authority, &root, &directory)?;
-            authority
-        }
-        Authority::Present => init::authority(&directory)?,
-    };
-    for member in &chosen {
+    let writer = Writer::new(&cluster, &authority, Some(&root));
+    for (name, at) in chosen {
         // A machine that replaced another keeps its issue, because the group refuses a lower one.
-        let issue = issue.unwrap_or_else(|| match Credentials::load(&member.at) {
-            Ok(before) if before.name() == member.name => before.issue(),
-            _ => CertificateIssue::default(),
-        });
-        let credentials = match seconds.map(|seconds| Duration::from_secs(seconds.into())) {
-            Some(length) => authority.issue_for(member.name, issue, Term::new(now(), length, Renewal::Automatic))?,
-            None => init::certify(&authority, (member.name, issue), &cluster)?,
-        };
-        dfs_command::files::make_private(&member.at)?;
-        credentials.save(&member.at).context("certificate")?;
-        match member.name.role {
-            Role::Client | Role::Admin if cluster.keys.is_empty() => {
-                Keyring::from(&root).save(&member.at).context("files.key")?;
-            }
-            Role::Meta => root.meta_key().save(&member.at.join("meta.key")).context("meta.key")?,
-            Role::Keys => init::give_authority(&authority, &member.at)?,
-            _ => {}
+        let before = || Credentials::load(&at).ok().filter(|before| before.name() == name);
+        let issue = issue.map(CertificateIssue).or_else(|| Some(before()?.issue()));
+        let issue = issue.unwrap_or_default();
+        if let Some(seconds) = *seconds {
+            let term = Term::new(now(), Duration::from_secs(seconds.into()), Renewal::Automatic);
+            writer.save(&at, &authority.issue_for(name, issue, term)?)?;
+        } else {
+            writer.issue(&at, name, issue)?;
         }
-        output::line(&format!("{:<12} {}", member.name.to_string(), member.at.display()));
+        output::line(&format!("{:<12} {}", name.to_string(), at.display()));
     }
     output::line("Copy each to its machine, and keep it readable by its owner alone.");
-    if signed_by == Authority::New {
+    if *new_authority {
         output::line("Processes with new certificates do not accept old ones, so then:");
         output::line("  1. unmount everywhere, and stop every server");
         output::line("  2. start every server with its new credentials, and mount again");
@@ -114,45 +71,27 @@ fn renew(
 /// The client, the administrator, and every node with a directory under `nodes`.
 fn members(directory: &Path, client: &Path) -> Outcome<Vec<Member>> {
     let mut members = vec![
-        Member {
-            name: NodeName::new(Role::Client, 1),
-            at: client.to_path_buf(),
-        },
-        Member {
-            name: NodeName::new(Role::Admin, 1),
-            at: directory.join(ADMIN_CREDENTIALS),
-        },
+        (NodeName::new(Role::Client, 1), client.to_path_buf()),
+        (NodeName::new(Role::Admin, 1), directory.join(ADMIN_CREDENTIALS)),
     ];
     let nodes = directory.join("nodes");
     let entries = fs::read_dir(&nodes).with_context(|| format!("cannot read {}", nodes.display()))?;
-    let mut homes: Vec<_> = entries.flatten().map(|entry| entry.path()).collect();
-    homes.sort();
-    for home in homes {
-        let name = home.file_name().and_then(|name| name.to_str()?.parse().ok());
-        if let Some(name) = name.filter(|_| home.join("node.toml").exists()) {
-            members.push(Member {
-                name,
-                at: home.join("credentials"),
-            });
-        }
-    }
+    let homes = entries.flatten().map(|entry| entry.path()).sorted();
+    let complete = homes.filter(|home| home.join(NODE_FILE).exists());
+    members.extend(complete.filter_map(|home| Some((config::server_in(&home)?, home.join("credentials")))));
     Ok(members)
 }
 
-fn choose(every: Vec<Member>, names: &[String]) -> Outcome<Vec<Member>> {
-    for name in names {
-        if !every.iter().any(|member| member.name.to_string() == *name) {
-            let known: Vec<_> = every.iter().map(|member| member.name.to_string()).collect();
-            return Err(Failure::usage(format!(
-                "there are no credentials of {name:?} in this directory, only of {}",
-                known.join(", ")
-            )));
-        }
+fn choose(mut members: Vec<Member>, names: &[String]) -> Outcome<Vec<Member>> {
+    let known: Vec<_> = members.iter().map(|(name, _)| name.to_string()).collect();
+    if let Some(name) = names.iter().find(|name| !known.contains(name)) {
+        return Err(Failure::usage(format!(
+            "there are no credentials of {name:?} in this directory, only of {}",
+            known.join(", ")
+        )));
     }
-    let chosen = every.into_iter();
-    Ok(chosen
-        .filter(|member| names.is_empty() || names.contains(&member.name.to_string()))
-        .collect())
+    members.retain(|(name, _)| names.is_empty() || names.contains(&name.to_string()));
+    Ok(members)
 }
 
 /// Renames the directory of the old authority, if there is one.

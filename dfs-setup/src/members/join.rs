@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::Context;
 use dfs_admin::members::entrance::{Entrance, Invitee};
-use dfs_command::files::CLUSTER_FILE;
+use dfs_command::files::{CLUSTER_FILE, NODE_FILE};
 use dfs_command::{Code, Failure, Outcome, block_on, config, output};
 use dfs_common::wire::members::{Confidential, GuestRequest, GuestResponse};
 use dfs_common::{NodeName, Role};
@@ -13,7 +13,7 @@ use dfs_crypto::Credentials;
 use dfs_crypto::certificate::Applicant;
 
 use crate::args::machines::{JoinArgs, MachineArgs};
-use crate::init;
+use crate::description;
 
 pub fn run(arguments: &JoinArgs) -> Outcome {
     let text = match arguments.token.as_str() {
@@ -70,10 +70,10 @@ fn as_member(entrance: &Entrance, (name, secret): (NodeName, Confidential), argu
         .context("the token is used up, but the credentials are not saved")?;
     let name = credentials.name();
     let (path, file) = match admission.address {
-        Some(address) => (
-            "node.toml",
-            init::node_file(&cluster, name, &address.into(), arguments.data.as_deref()),
-        ),
+        Some(address) => {
+            let node = description::node(name, &address.into(), arguments.data.as_deref());
+            (NODE_FILE, description::node_file(&cluster, node))
+        }
         None => (CLUSTER_FILE, cluster),
     };
     let path = home.join(path);

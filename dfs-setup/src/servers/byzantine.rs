@@ -4,15 +4,15 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::time::Duration;
 
-use dfs_command::files::CLUSTER_FILE;
+use dfs_command::files::{CLUSTER_FILE, NODE_FILE};
 use dfs_command::{Code, Failure, Outcome, Table, addresses, block_on, config, output};
 use dfs_common::{NodeName, Role};
 use dfs_consensus::Conviction;
 use serde::Serialize;
 
 use crate::args::servers::{EvidenceArgs, MetaVerb};
-use crate::init;
 use crate::servers::{conversion, moving};
+use crate::writer;
 
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
@@ -66,23 +66,15 @@ fn evidence(arguments: &EvidenceArgs) -> Outcome {
     };
 
     let view = |proof: &Vec<u8>| {
-        let Conviction {
-            server,
-            issue,
-            height,
-            round,
-            phase,
-            blocks,
-        } = Conviction::check(&authority, proof)?;
-        let (server, proof) = (NodeName::from(server).to_string(), hex::encode(proof));
+        let found = Conviction::check(&authority, proof)?;
         Some(EvidenceView {
-            server,
-            issue: issue.0,
-            height,
-            round,
-            phase,
-            blocks,
-            proof,
+            server: NodeName::from(found.server).to_string(),
+            issue: found.issue.0,
+            height: found.height,
+            round: found.round,
+            phase: found.phase,
+            blocks: found.blocks,
+            proof: hex::encode(proof),
         })
     };
     let views: Option<Vec<_>> = proofs.iter().map(view).collect();
@@ -117,8 +109,8 @@ fn spare(directory: &Path, address: &str, data: Option<&str>) -> Outcome {
         ));
     }
     // What would fail on the day of a ban must fail now.
-    init::authority(&directory)?;
-    init::root_key(&directory)?;
+    writer::authority(&directory)?;
+    writer::root_key(&directory)?;
     addresses::check_reach(&loaded.config, (NodeName::new(Role::Meta, 0), address.address))?;
     std::net::UdpSocket::bind(address.to_bind())
         .map_err(|error| Failure::usage(format!("cannot listen at {address}: {error}")))?;
@@ -137,7 +129,7 @@ fn spare(directory: &Path, address: &str, data: Option<&str>) -> Outcome {
             tokio::time::sleep(LOOK_EVERY).await;
         }
     })?;
-    let file = directory.join("nodes").join(name.to_string()).join("node.toml");
+    let file = writer::home(&directory, name).join(NODE_FILE);
     let error = std::process::Command::new(std::env::current_exe()?)
         .arg("meta")
         .arg("--config")

@@ -9,12 +9,13 @@ use dfs_command::files::{self, CLUSTER_FILE};
 use dfs_command::{Code, Failure, Outcome, addresses, block_on, config, output};
 use dfs_common::config::{ClusterConfig, HostPort};
 use dfs_common::wire::byzantine::MEMBERS;
-use dfs_common::{CertificateIssue, MetaId, NodeName, Role};
+use dfs_common::{CertificateIssue, NodeName, Role};
 use toml_edit::{DocumentMut, Item, Table, value};
 
 use crate::args::servers::ConvertArgs;
-use crate::init;
+use crate::description;
 use crate::servers::moving;
+use crate::writer::{self, Writer};
 
 /// The server that makes the difference between the modes.
 enum Change {
@@ -32,7 +33,7 @@ fn change(arguments: &ConvertArgs, cluster: &ClusterConfig) -> Outcome<Change> {
             _ => Ok(Change::Remove(name)),
         };
     };
-    let member = dfs_command::addresses::parse_member(text)?;
+    let member = addresses::parse_member(text)?;
     let name = NodeName::new(Role::Meta, member.id);
     if cluster.byzantine {
         return Err(Failure::usage("this cluster is in Byzantine mode already"));
@@ -42,12 +43,7 @@ fn change(arguments: &ConvertArgs, cluster: &ClusterConfig) -> Outcome<Change> {
             "only a group of three can be converted, and the fourth server needs a number of its own",
         ));
     }
-    addresses::check_together(
-        cluster
-            .servers()
-            .chain([(name, member.address.clone())])
-            .map(|(name, at)| (name, at.address)),
-    )?;
+    description::check_addresses(cluster.servers().chain([(name, member.address.clone())]))?;
     Ok(Change::Add(name, member.address))
 }
 
@@ -86,29 +82,19 @@ async fn freeze(loaded: &config::ClusterFile, change: &Change) -> Outcome<Certif
     }
     client.convert_meta().await?;
     client.close().await;
-    Ok(status
-        .routing
-        .moved
-        .get(&MetaId(name.number))
-        .map(|place| place.issue)
-        .unwrap_or_default())
+    Ok(moving::meta_issue(&status.routing, *name))
 }
 
 pub(crate) fn run(arguments: &ConvertArgs) -> Outcome {
     let directory = std::path::absolute(&arguments.directory)?;
-    let (file, nodes) = (directory.join(CLUSTER_FILE), directory.join("nodes"));
+    let file = directory.join(CLUSTER_FILE);
     let loaded = config::read(&file)?;
     let change = change(arguments, &loaded.config)?;
     // Everything that can fail here comes before the freeze. `cluster.toml` is written last.
     let root = matches!(change, Change::Add(..))
-        .then(|| init::authority(&directory).and(init::root_key(&directory)))
+        .then(|| writer::authority(&directory).and(writer::root_key(&directory)))
         .transpose()?;
-    let homes = fs::read_dir(&nodes).into_iter().flatten().flatten();
-    let paths: Vec<PathBuf> = homes
-        .map(|home| home.path().join("node.toml"))
-        .filter(|path| path.exists())
-        .chain([file.clone()])
-        .collect();
+    let paths: Vec<PathBuf> = config::node_files(&file).chain([file.clone()]).collect();
     let texts = paths
         .iter()
         .map(|path| rewritten(path, &change))
@@ -125,18 +111,10 @@ pub(crate) fn run(arguments: &ConvertArgs) -> Outcome {
     output::line("  1. stop all servers, mounts and gateways");
     match &change {
         Change::Add(name, address) => {
-            let key = |credentials: &Path| {
-                Ok(root
-                    .iter()
-                    .try_for_each(|root| root.meta_key().save(&credentials.join("meta.key")))?)
-            };
-            let home = moving::write_successor(
-                &directory,
-                &config::read(&file)?.config,
-                (*name, issue, address),
-                arguments.data.as_deref(),
-                key,
-            )?;
+            let (cluster, authority) = (config::read(&file)?.config, writer::authority(&directory)?);
+            let writer = Writer::new(&cluster, &authority, root.as_ref());
+            let data = arguments.data.as_deref();
+            let home = writer.replace_server(&directory, (*name, issue, address), data, |_| Ok(()))?;
             output::line(&format!(
                 "  2. in every copy of a configuration, put `byzantine = true` before the first table, and add {name} under [[meta]]"
             ));
@@ -146,9 +124,9 @@ pub(crate) fn run(arguments: &ConvertArgs) -> Outcome {
             ));
         }
         Change::Remove(name) => {
-            let (home, aside) = (nodes.join(name.to_string()), directory.join("replaced"));
+            let (home, aside) = (writer::home(&directory, *name), directory.join("replaced"));
             if home.exists() {
-                dfs_command::files::make_private(&aside)?;
+                files::make_private(&aside)?;
                 let free = (1..)
                     .map(|number| aside.join(format!("{name}-removed-{number}")))
                     .take(1_000)

@@ -1,19 +1,17 @@
 //! `move` and `replace` of `dfs meta` and `dfs keys`: gives a server another address, or replaces
 //! its machine.
 
-use std::fs;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use anyhow::Context;
 use dfs_client::AdminClient;
 use dfs_command::files::CLUSTER_FILE;
 use dfs_command::{ClusterArgs, Code, Failure, Outcome, addresses, block_on, config, output};
-use dfs_common::config::{ClusterConfig, HostPort};
-use dfs_common::{CertificateIssue, MetaId, MetaPlace, NodeName, Role};
-use dfs_crypto::Keyring;
+use dfs_common::config::HostPort;
+use dfs_common::{CertificateIssue, MetaId, MetaPlace, NodeName, Role, RoutingTable};
 
 use crate::args::servers::ServerVerb;
-use crate::init;
+use crate::writer::{self, Writer, change_files};
 
 pub fn run(role: Role, verb: &ServerVerb) -> Outcome {
     match verb {
@@ -51,20 +49,19 @@ pub(crate) fn resolve(address: &str) -> Outcome<HostPort> {
 
 /// The lowest certificate issue that is accepted from the server now.
 async fn issue_of(client: &AdminClient, name: NodeName) -> Outcome<CertificateIssue> {
-    let issue = match name.role {
-        Role::Meta => client
-            .status()
-            .await?
-            .routing
-            .moved
-            .get(&MetaId(name.number))
-            .map(|place| place.issue),
-        _ => client.revoked().await?.get(&name).copied(),
-    };
-    Ok(issue.unwrap_or_default())
+    Ok(match name.role {
+        Role::Meta => meta_issue(&client.status().await?.routing, name),
+        _ => client.revoked().await?.get(&name).copied().unwrap_or_default(),
+    })
 }
 
-async fn announce(client: &AdminClient, name: NodeName, place: MetaPlace) -> Outcome<()> {
+pub(crate) fn meta_issue(routing: &RoutingTable, name: NodeName) -> CertificateIssue {
+    let place = routing.moved.get(&MetaId(name.number));
+    place.map(|place| place.issue).unwrap_or_default()
+}
+
+async fn announce(client: &AdminClient, name: NodeName, address: SocketAddr, issue: CertificateIssue) -> Outcome<()> {
+    let place = MetaPlace { address, issue };
     match name.role {
         Role::Meta => client.move_meta(MetaId(name.number), place).await?,
         _ => client.move_key_server(MetaId(name.number), place).await?,
@@ -78,15 +75,7 @@ async fn move_to(name: NodeName, address: HostPort, cluster: &ClusterArgs) -> Ou
     addresses::check_reach(&loaded.config, (name, address.address))?;
     let client = loaded.connect_admin().await?;
     let issue = issue_of(&client, name).await?;
-    announce(
-        &client,
-        name,
-        MetaPlace {
-            address: address.address,
-            issue,
-        },
-    )
-    .await?;
+    announce(&client, name, address.address, issue).await?;
     output::line(&format!(
         "{name} has the address {address} now. Running servers and clients learn it by themselves. Next:"
     ));
@@ -104,7 +93,7 @@ pub(crate) async fn replace(directory: &Path, name: NodeName, address: HostPort,
     let loaded = config::read(&file)?;
     addresses::check_reach(&loaded.config, (name, address.address))?;
     // Load these first, so that nothing is changed if one is missing.
-    init::authority(&directory)?;
+    let authority = writer::authority(&directory)?;
     let client = loaded.connect_admin().await?;
     let needs_root = name.role == Role::Meta
         || client
@@ -113,32 +102,17 @@ pub(crate) async fn replace(directory: &Path, name: NodeName, address: HostPort,
             .values()
             .flatten()
             .any(|status| status.has_files_key);
-    let root = needs_root.then(|| init::root_key(&directory)).transpose()?;
+    let root = needs_root.then(|| writer::root_key(&directory)).transpose()?;
     let issue = issue_of(&client, name).await?.next();
-    announce(
-        &client,
-        name,
-        MetaPlace {
-            address: address.address,
-            issue,
-        },
-    )
-    .await?;
+    announce(&client, name, address.address, issue).await?;
     config::move_server(&file, name, &address)?;
-    let home = write_successor(
-        &directory,
-        &config::read(&file)?.config,
-        (name, issue, &address),
-        data,
-        |credentials| {
-            match root {
-                Some(root) if name.role == Role::Meta => root.meta_key().save(&credentials.join("meta.key"))?,
-                Some(root) => Keyring::from(&root).save(credentials)?,
-                None => {}
-            }
-            Ok(())
-        },
-    )?;
+    let cluster = config::read(&file)?.config;
+    let add_keys = |credentials: &Path| match &root {
+        Some(root) if name.role == Role::Keys => writer::save_files_key(credentials, root),
+        _ => Ok(()),
+    };
+    let writer = Writer::new(&cluster, &authority, root.as_ref());
+    let home = writer.replace_server(&directory, (name, issue, &address), data, add_keys)?;
     // Only now, so that the directory which is put aside stays as the old machine has it.
     let changed = [vec![file.clone()], change_files(&file, name, &address)?].concat();
     output::line(&format!(
@@ -153,72 +127,6 @@ pub(crate) async fn replace(directory: &Path, name: NodeName, address: HostPort,
     print_files(name, &changed);
     output::line("Until then, the group depends on its other members: dfs health detail");
     Ok(Code::Ok)
-}
-
-/// Writes the directory for a server's next machine, and puts the old one aside. The new one keeps
-/// the old settings. `add_keys` completes its credentials.
-pub(crate) fn write_successor(
-    directory: &Path,
-    cluster: &ClusterConfig,
-    (name, issue, address): (NodeName, CertificateIssue, &HostPort),
-    data: Option<&str>,
-    add_keys: impl FnOnce(&Path) -> Outcome<()>,
-) -> Outcome<PathBuf> {
-    let home = directory.join("nodes").join(name.to_string());
-    let (credentials, aside) = (
-        home.join("credentials"),
-        directory.join("replaced").join(format!("{name}-{issue}")),
-    );
-    let before = config::node_as_written(&home.join("node.toml"));
-    if home.exists() {
-        dfs_command::files::make_private(&directory.join("replaced"))?;
-        fs::rename(&home, &aside).with_context(|| format!("cannot rename {}", home.display()))?;
-    }
-    let authority = init::authority(directory)?;
-    dfs_command::files::make_private(&credentials)?;
-    init::certify(&authority, (name, issue), cluster)?
-        .save(&credentials)
-        .context("certificate")?;
-    if name.role == Role::Keys {
-        init::give_authority(&authority, &credentials)?;
-    }
-    add_keys(&credentials)?;
-    let mut file = init::node_file(cluster, name, address, data);
-    if let Some((node, before)) = file.node.as_mut().zip(before) {
-        (node.wrapper, node.snapshot_every, node.pacing) = (before.wrapper, before.snapshot_every, before.pacing);
-        if data.is_none() {
-            node.data = before.data;
-        }
-        for needed in node
-            .wrapper
-            .iter_mut()
-            .flat_map(dfs_client::config_file::files_of)
-            .filter(|file| file.is_relative())
-        {
-            // It may exist only on the old machine, and the server names it then.
-            let _ = fs::copy(aside.join("credentials").join(&needed), credentials.join(&needed));
-        }
-    }
-    config::write(&home.join("node.toml"), &file)?;
-    Ok(home)
-}
-
-/// Updates the server's address in `file` and in the configurations beside it. Returns the files
-/// that changed.
-pub(crate) fn change_files(file: &Path, server: NodeName, address: &HostPort) -> Outcome<Vec<PathBuf>> {
-    let mut files = vec![file.to_path_buf()];
-    if let Ok(nodes) = fs::read_dir(file.with_file_name("nodes")) {
-        let mut nodes: Vec<_> = nodes.flatten().map(|node| node.path().join("node.toml")).collect();
-        nodes.sort();
-        files.extend(nodes.into_iter().filter(|path| path.exists()));
-    }
-    let mut changed = Vec::new();
-    for path in files {
-        if config::move_server(&path, server, address)? {
-            changed.push(path);
-        }
-    }
-    Ok(changed)
 }
 
 fn print_files(name: NodeName, changed: &[PathBuf]) {

@@ -27,12 +27,12 @@ const REPORT_EVERY_MS: u64 = 200;
 const NEVER_MS: u64 = u32::MAX as u64;
 
 /// The node around a member.
-struct Around<'a, S: Shell> {
+struct MemberHost<'a, S: Shell> {
     driver: &'a Driver<S::Caller>,
     shell: &'a S,
 }
 
-impl<S: Shell> Surroundings for Around<'_, S> {
+impl<S: Shell> Surroundings for MemberHost<'_, S> {
     fn admits(&self, session: SessionId) -> bool {
         self.driver.sessions.admits(session)
     }
@@ -65,7 +65,7 @@ impl<C> Driver<C> {
         };
         let view = View {
             store: &self.store,
-            node: &Around { driver: self, shell },
+            node: &MemberHost { driver: self, shell },
         };
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {

@@ -22,7 +22,7 @@ pub struct Beat {
 
 /// The part of a heartbeat that only the shell knows.
 #[derive(Debug)]
-pub struct Observed {
+pub struct NodeReadings {
     pub address: SocketAddr,
     /// Addresses of the metadata servers in the node's configuration.
     pub configured: BTreeMap<MetaId, SocketAddr>,
@@ -33,7 +33,7 @@ pub struct Observed {
 impl<C> Driver<C> {
     /// Everything that the metadata group should know about this node now. Pass the [`Beat`] to
     /// [`Self::obey`] with the answer.
-    pub fn heartbeat(&self, shell: &impl Shell, observed: Observed) -> (Beat, Heartbeat) {
+    pub fn heartbeat(&self, shell: &impl Shell, observed: NodeReadings) -> (Beat, Heartbeat) {
         let sent_ms = shell.now_ms();
         let unanswered_ms = sent_ms.saturating_sub(self.answered_ms.load(Ordering::Acquire));
         let usage = self.store.usage();

@@ -26,7 +26,7 @@ mod task;
 
 pub use chain::Chain;
 pub use drive::TICK_MS;
-pub use heartbeat::{Beat, Observed};
+pub use heartbeat::{Beat, NodeReadings};
 #[cfg(test)]
 pub(crate) use lease::Lease;
 pub use requests::response;

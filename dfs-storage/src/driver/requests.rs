@@ -7,13 +7,13 @@
 use std::sync::Arc;
 
 use dfs_common::wire::storage::StorageResponse;
-use dfs_common::{ChainId, Epoch, Error, ErrorCode, Reason, Result, StorageId};
+use dfs_common::{ChainId, Epoch, Error, Result, StorageId};
 use dfs_replica::{Answer, Input, WaiterId, has_reached};
 
 use super::chain::Chain;
 use super::shell::Shell;
 use super::state::{Driver, note_damage};
-use crate::reading::{Fetched, Read};
+use crate::reading::{FetchedBlocks, Read};
 
 #[derive(Debug, thiserror::Error)]
 enum AskError {
@@ -25,15 +25,11 @@ enum AskError {
     NoResponse,
 }
 
-impl Reason for AskError {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::NotInChain { .. } => ErrorCode::NotInChain,
-            Self::ForNoChain => ErrorCode::BadMessage,
-            Self::NoResponse => ErrorCode::Internal,
-        }
-    }
-}
+dfs_common::error_code!(AskError {
+    NotInChain => NotInChain,
+    ForNoChain => BadMessage,
+    NoResponse => Internal,
+});
 
 impl<C> Driver<C> {
     /// The chain, if it can judge a request of this epoch without a newer routing table.
@@ -72,7 +68,7 @@ impl<C> Driver<C> {
     }
 
     /// Reads the blocks of a read that the member has admitted. May wait for the disk.
-    pub fn fetch(&self, shell: &impl Shell, read: Read) -> Result<Fetched> {
+    pub fn fetch(&self, shell: &impl Shell, read: Read) -> Result<FetchedBlocks> {
         read.fetch(&self.store, &self.sessions.snapshots())
             .map_err(Error::from)
             .inspect_err(|error| note_damage(shell, read.ask.chunk, error))

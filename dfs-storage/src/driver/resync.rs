@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
-use dfs_common::{ChainId, Epoch, ErrorCode, Reason, Result};
+use dfs_common::{ChainId, Epoch, Result};
 use dfs_replica::{Answer, CopyReport, Input, expect, within_ms};
 
 use super::chain::Chain;
@@ -19,11 +19,7 @@ use crate::member_store;
 #[error("chain {0} left epoch {1} while its chunks were listed or copied")]
 struct EpochOver(ChainId, Epoch);
 
-impl Reason for EpochOver {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::StaleEpoch
-    }
-}
+dfs_common::error_code!(EpochOver => StaleEpoch);
 
 /// What a copy does next.
 #[derive(Debug)]

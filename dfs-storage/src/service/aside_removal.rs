@@ -37,14 +37,9 @@ pub(crate) async fn run(node: Arc<Node>, data: PathBuf) {
         Ok(Err(error)) => tracing::warn!(%error, "an interrupted deletion of an old store cannot be finished yet"),
         Err(_) => return,
     }
-    loop {
-        let Some(aside) = node.aside.get() else {
-            return;
-        };
-        tokio::select! {
-            () = node.stopping.cancelled() => return,
-            () = tokio::time::sleep(LOOK) => {}
-        }
+    while let Some(aside) = node.aside.get()
+        && node.is_running_after(LOOK).await
+    {
         // With a lease, a leader that a quorum follows knows this process, so the table is no older
         // than the process's return.
         let leased = node.has_lease() && node.serves_everywhere();

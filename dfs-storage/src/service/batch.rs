@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use dfs_common::wire::storage::{BATCH_WRITES_MAX, BatchedWrite, StorageRequest, StorageResponse, WriteAnswer};
-use dfs_common::{ErrorCode, Reason, Result};
+use dfs_common::{ErrorCode, Result};
 use futures_util::future::join_all;
 
 #[derive(Debug, thiserror::Error)]
@@ -13,11 +13,7 @@ enum BadBatch {
     Payload { named: usize, found: usize },
 }
 
-impl Reason for BadBatch {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::BadMessage
-    }
-}
+dfs_common::error_code!(BadBatch => BadMessage);
 
 /// Passes each write to `answer`, in order, and waits for all of them.
 pub(super) async fn answer<F: Future<Output = Result<(StorageResponse, Bytes)>>>(
@@ -28,10 +24,8 @@ pub(super) async fn answer<F: Future<Output = Result<(StorageResponse, Bytes)>>>
     if writes.len() > BATCH_WRITES_MAX {
         return Err(BadBatch::TooMany(writes.len()).into());
     }
-    let (named, found) = (
-        writes.iter().map(|write| write.payload_bytes as usize).sum(),
-        payload.len(),
-    );
+    let named = writes.iter().map(|write| write.payload_bytes as usize).sum();
+    let found = payload.len();
     if named != found {
         return Err(BadBatch::Payload { named, found }.into());
     }

@@ -13,8 +13,7 @@ use std::num::NonZeroUsize;
 
 use dfs_common::wire::storage::{PRESENTED_MAX, StorageRequest};
 use dfs_common::{
-    AccessKey, Capability, ChainTableId, CutEpoch, DataId, ErrorCode, Reason, Result, SessionId, SnapshotSlot, UserId,
-    VolumeId,
+    AccessKey, Capability, ChainTableId, CutEpoch, DataId, Result, SessionId, SnapshotSlot, UserId, VolumeId,
 };
 use lru::LruCache;
 use parking_lot::Mutex;
@@ -42,30 +41,26 @@ enum CapabilityError {
     Missing { user: UserId, data: DataId },
 }
 
-impl Reason for CapabilityError {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::TooMany(_) => ErrorCode::BadMessage,
-            Self::Forged { .. } | Self::NotForUsers { .. } => ErrorCode::Unauthorized,
-            Self::Missing { .. } => ErrorCode::NoCapability,
-        }
-    }
-}
+dfs_common::error_code!(CapabilityError {
+    TooMany => BadMessage,
+    Forged | NotForUsers => Unauthorized,
+    Missing => NoCapability,
+});
 
 type OfData = BTreeMap<(SessionId, Option<SnapshotSlot>), Capability>;
 
-struct Known {
+struct CapabilityCache {
     files: LruCache<(UserId, DataId), OfData>,
     /// Those that cover several data ids, the newest first.
     reserved: LruCache<UserId, Vec<Capability>>,
 }
 
 /// See the module.
-pub(crate) struct Capabilities(Mutex<Known>);
+pub(crate) struct Capabilities(Mutex<CapabilityCache>);
 
 impl Default for Capabilities {
     fn default() -> Self {
-        Self(Mutex::new(Known {
+        Self(Mutex::new(CapabilityCache {
             files: LruCache::new(DATA_IDS_MAX),
             reserved: LruCache::new(CREATORS_MAX),
         }))
@@ -221,6 +216,8 @@ impl Capabilities {
 
 #[cfg(test)]
 mod tests {
+    use dfs_common::ErrorCode;
+
     use dfs_common::{AccessEpoch, BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, Epoch, Level};
 
     use super::*;

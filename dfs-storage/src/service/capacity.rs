@@ -15,11 +15,7 @@ const MEASURE_EVERY: Duration = Duration::from_secs(5);
 /// Measures the disk and sets the store's capacity until the server stops. `data` is the data
 /// directory.
 pub(crate) async fn run(node: Arc<Node>, data: PathBuf) {
-    loop {
-        tokio::select! {
-            () = node.stopping.cancelled() => return,
-            () = tokio::time::sleep(MEASURE_EVERY) => {}
-        }
+    while node.is_running_after(MEASURE_EVERY).await {
         let (store, data) = (node.store.clone(), data.clone());
         let measured = dfs_tasks::spawn_blocking(move || {
             let capacity = capacity_bytes(&data, store.file_bytes())?;

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use dfs_common::wire::storage::{Damage, DamageOutcome, FoundBy};
-use dfs_common::{Backoff, BlockIndex, ChainId, ChunkId, ErrorCode, Reason, Timestamp};
+use dfs_common::{Backoff, BlockIndex, ChainId, ChunkId, Timestamp};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -33,11 +33,7 @@ pub(crate) enum Rot {
     Unmovable,
 }
 
-impl Reason for Rot {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::Corrupt
-    }
-}
+dfs_common::error_code!(Rot => Corrupt);
 
 #[derive(Clone, Copy, Debug)]
 struct Open {

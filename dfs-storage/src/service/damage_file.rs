@@ -33,12 +33,7 @@ pub(super) fn load(node: &Node, file: &std::path::Path) -> Vec<ChunkId> {
 }
 
 pub(super) async fn run(node: Arc<Node>, file: PathBuf, mut saved: Vec<ChunkId>) {
-    while node
-        .stopping
-        .run_until_cancelled(tokio::time::sleep(SAVE_EVERY))
-        .await
-        .is_some()
-    {
+    while node.is_running_after(SAVE_EVERY).await {
         let present = node.damage.first_open(SAVED_MAX);
         if present != saved {
             let (file, list) = (file.clone(), present.clone());

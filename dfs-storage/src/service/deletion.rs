@@ -17,12 +17,7 @@ pub(super) async fn watch(node: Arc<Node>, chunks: PathBuf) {
         Ok(directory) => Arc::new(directory),
         Err(error) => return tracing::warn!(%error, "a deletion of the store will not be noticed"),
     };
-    while node
-        .stopping
-        .run_until_cancelled(tokio::time::sleep(LOOK_EVERY))
-        .await
-        .is_some()
-    {
+    while node.is_running_after(LOOK_EVERY).await {
         let directory = Arc::clone(&directory);
         let links = dfs_tasks::spawn_blocking(move || directory.metadata().map(|it| it.nlink()));
         if matches!(links.await, Ok(Ok(0))) {

@@ -1,6 +1,5 @@
 //! Why a data directory cannot be used.
 
-use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -49,13 +48,19 @@ impl Reason for DirectoryError {
 }
 
 /// What was to be done with a data directory.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, derive_more::Display)]
 pub(super) enum Step {
+    #[display("made")]
     Make,
+    #[display("locked")]
     Lock,
+    #[display("read")]
     Read,
+    #[display("written")]
     Write,
+    #[display("measured")]
     Measure,
+    #[display("set aside")]
     SetAside,
 }
 
@@ -66,18 +71,5 @@ impl Step {
             let at = at.to_path_buf();
             DirectoryError::Io { at, step: self, source }.into()
         }
-    }
-}
-
-impl fmt::Display for Step {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Make => "made",
-            Self::Lock => "locked",
-            Self::Read => "read",
-            Self::Write => "written",
-            Self::Measure => "measured",
-            Self::SetAside => "set aside",
-        })
     }
 }

@@ -12,7 +12,7 @@ use dfs_net::names;
 use tokio::time::Instant;
 
 use super::node::Node;
-use crate::driver::Observed;
+use crate::driver::NodeReadings;
 
 /// A heartbeat without an answer by then is too late to renew the lease; the next one tries another
 /// server.
@@ -89,7 +89,7 @@ async fn beat(node: &Arc<Node>, denials: &AtomicUsize) {
 }
 
 /// What this process knows about its machine and its neighbours.
-fn observe(node: &Node) -> Observed {
+fn observe(node: &Node) -> NodeReadings {
     // If a full node counted as slow, it would leave its chains, and they would accept data that it
     // can never copy. A disk that hangs still shows in its syncs.
     if node.store.is_making_room() {
@@ -105,13 +105,13 @@ fn observe(node: &Node) -> Observed {
             lost: damage.lost,
         },
         short: node.store.shortage(),
-        port_taken: node.network.is_port_taken(),
+        port_taken: node.network.transport.is_port_taken(),
         panics: dfs_tasks::recent(),
         machine: node.network.machine.clone(),
-        farthest: node.network.farthest(),
+        farthest: node.network.transport.farthest(),
         ..Signs::default()
     };
-    Observed {
+    NodeReadings {
         address: *node.advertised.lock(),
         configured: node.network.configured(),
         signs,
@@ -135,12 +135,7 @@ pub(crate) async fn refusals(node: Arc<Node>) {
 /// Advertises the address that the node's host name has, for as long as it runs.
 pub(crate) async fn follow_name(node: Arc<Node>, host: String) {
     let mut is_logged = false;
-    while node
-        .stopping
-        .run_until_cancelled(tokio::time::sleep(RESOLVE_EVERY))
-        .await
-        .is_some()
-    {
+    while node.is_running_after(RESOLVE_EVERY).await {
         let (present, name) = (*node.advertised.lock(), host.clone());
         let resolving = dfs_tasks::spawn_blocking(move || names::resolve(&name, present.port()));
         match node.stopping.run_until_cancelled(resolving).await {

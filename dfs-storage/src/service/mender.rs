@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use dfs_common::wire::Lane;
 use dfs_common::wire::storage::{BlockRun, DamageOutcome, StorageRequest, StorageResponse};
-use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, ErrorCode, Reason, Result, StorageId};
+use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, ErrorCode, Result, StorageId};
 use dfs_replica::expect;
 use tokio::task::JoinError;
 
@@ -77,23 +77,19 @@ pub(crate) async fn run(node: Arc<Node>) {
 
 #[derive(Debug, thiserror::Error)]
 #[error("the check of chunk {chunk} failed: {source}")]
-struct Unchecked {
+struct CheckFailure {
     chunk: ChunkId,
     source: JoinError,
 }
 
-impl Reason for Unchecked {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::Internal
-    }
-}
+dfs_common::error_code!(CheckFailure => Internal);
 
 /// Blocks of the chunk that fail their checksums. If the check itself fails, this is an error and
 /// never an empty list: an unchecked chunk must not pass for a sound one.
 async fn bad_blocks(node: &Arc<Node>, chunk: ChunkId) -> Result<std::result::Result<Vec<BlockRun>, StoreError>> {
     let store = node.store.clone();
     let checked = dfs_tasks::spawn_blocking(move || store.bad_blocks(chunk)).await;
-    checked.map_err(|source| Unchecked { chunk, source }.into())
+    checked.map_err(|source| CheckFailure { chunk, source }.into())
 }
 
 async fn attempt(node: &Arc<Node>, chunk: ChunkId) -> Result<Attempt> {

@@ -54,5 +54,5 @@ mod syncer;
 mod tests;
 mod upkeep;
 
-pub use options::{Ended, StorageOptions};
+pub use options::{StopReason, StorageOptions};
 pub use server::StorageServer;

@@ -13,15 +13,13 @@ use dfs_common::timing::Link;
 use dfs_common::wire::Lane;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
-use dfs_common::{
-    CertificateIssue, Error, ErrorCode, MetaId, NodeName, Reason, Result, RoutingTable, RoutingVersion, StorageId,
-};
-use dfs_net::group::{Hedged, Servers, hedge};
+use dfs_common::{CertificateIssue, Error, MetaId, NodeName, Result, RoutingTable, RoutingVersion, StorageId};
+use dfs_net::group::{HedgeWinner, Servers, hedge};
 use dfs_net::{BoxFuture, Urgency};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-pub(crate) type Answering<'a, T> = BoxFuture<'a, Result<T>>;
+pub(crate) type AnswerFuture<'a, T> = BoxFuture<'a, Result<T>>;
 
 /// The interface to the network. Tests replace it to run several nodes in one process.
 pub(crate) trait Transport: Send + Sync + std::fmt::Debug {
@@ -33,7 +31,7 @@ pub(crate) trait Transport: Send + Sync + std::fmt::Debug {
         request: &'a StorageRequest,
         payload: &'a [Bytes],
         deadline: Duration,
-    ) -> Answering<'a, (StorageResponse, Bytes)>;
+    ) -> AnswerFuture<'a, (StorageResponse, Bytes)>;
 
     fn meta<'a>(
         &'a self,
@@ -41,7 +39,7 @@ pub(crate) trait Transport: Send + Sync + std::fmt::Debug {
         address: SocketAddr,
         request: &'a MetaRequest,
         deadline: Duration,
-    ) -> Answering<'a, MetaResponse>;
+    ) -> AnswerFuture<'a, MetaResponse>;
 
     /// The metadata group, for a node that asks all its servers.
     fn group(&self, _config: &ClusterConfig) -> Option<dfs_net::GroupLeader> {
@@ -89,19 +87,15 @@ enum NetworkError {
     TimedOut { deadline_ms: u128 },
 }
 
-impl Reason for NetworkError {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::NoAddress(_) | Self::NoServers => ErrorCode::Unreachable,
-            Self::NotLeader(_) => ErrorCode::NotLeader,
-            Self::TimedOut { .. } => ErrorCode::Timeout,
-        }
-    }
-}
+dfs_common::error_code!(NetworkError {
+    NoAddress | NoServers => Unreachable,
+    NotLeader => NotLeader,
+    TimedOut => Timeout,
+});
 
 #[derive(Debug)]
 pub(crate) struct NodeNetwork {
-    transport: Arc<dyn Transport>,
+    pub(super) transport: Arc<dyn Transport>,
     /// A server is in doubt if at the last request it did not answer, answered late, or was not the
     /// leader. Its address may then be out of date.
     meta: Mutex<Servers<bool>>,
@@ -141,14 +135,6 @@ impl NodeNetwork {
         network
     }
 
-    pub(crate) async fn is_barred(&self, address: SocketAddr) -> bool {
-        self.transport.is_barred(address).await
-    }
-
-    pub(crate) fn farthest(&self) -> Option<Link> {
-        self.transport.farthest()
-    }
-
     /// The nodes that were called this long ago or longer, and have answered nothing since.
     pub(crate) fn overdue(&self, time: Duration) -> BTreeSet<StorageId> {
         let awaited = self.awaited.lock();
@@ -162,10 +148,6 @@ impl NodeNetwork {
     /// Addresses of the metadata servers in the configuration.
     pub(crate) fn configured(&self) -> BTreeMap<MetaId, SocketAddr> {
         self.meta.lock().configured().clone()
-    }
-
-    pub(crate) fn is_port_taken(&self) -> bool {
-        self.transport.is_port_taken()
     }
 
     pub(crate) async fn storage(
@@ -360,10 +342,12 @@ impl NodeNetwork {
         };
         match hedge(preferred.as_mut(), HEDGE_AFTER, second).await {
             // The second answer wins, unless it only names the first server as the leader.
-            Hedged::Second((_, Ok(MetaResponse::NotLeader { leader: Some(named) }))) if named == self.server(first) => {
+            HedgeWinner::Second((_, Ok(MetaResponse::NotLeader { leader: Some(named) })))
+                if named == self.server(first) =>
+            {
                 preferred.await
             }
-            Hedged::First(answer) | Hedged::Second(answer) => answer,
+            HedgeWinner::First(answer) | HedgeWinner::Second(answer) => answer,
         }
     }
 }

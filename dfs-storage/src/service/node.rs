@@ -38,9 +38,9 @@ pub(crate) type Caller = oneshot::Sender<Result<Answer>>;
 pub(crate) type Chain = driver::Chain<Caller>;
 
 /// Makes the chain forget a caller that has timed out or was cancelled.
-struct Waiting<'a>(&'a Chain, WaiterId);
+struct WaitGuard<'a>(&'a Chain, WaiterId);
 
-impl Drop for Waiting<'_> {
+impl Drop for WaitGuard<'_> {
     fn drop(&mut self) {
         self.0.abandon(self.1);
     }
@@ -96,6 +96,12 @@ impl Node {
         self.driver.routing()
     }
 
+    /// Sleeps for this long. Returns `false` at once when the server stops.
+    pub(super) async fn is_running_after(&self, pause: Duration) -> bool {
+        let sleep = tokio::time::sleep(pause);
+        self.stopping.run_until_cancelled(sleep).await.is_some()
+    }
+
     /// Whether the node may serve clients now.
     pub(crate) fn has_lease(&self) -> bool {
         self.driver.has_lease(self.clock.now_ms())
@@ -114,7 +120,7 @@ impl Node {
         input: impl FnOnce(WaiterId) -> I,
     ) -> Result<Answer> {
         let (caller, mut answer) = oneshot::channel();
-        let _waiting = Waiting(chain, self.driver.ask(self, chain, caller, input)?);
+        let _waiting = WaitGuard(chain, self.driver.ask(self, chain, caller, input)?);
         if !chain.is_quiet() {
             self.stirred.notify_one();
         }

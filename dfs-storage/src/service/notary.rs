@@ -11,7 +11,7 @@ use std::sync::Arc;
 use dfs_common::wire::byzantine::QUORUM;
 use dfs_common::wire::storage::{MutateRequest, Mutation};
 use dfs_common::wire::warrant::{Deed, Signature, Warrant};
-use dfs_common::{ChunkId, CutEpoch, ErrorCode, NodeName, Reason, Result, Role, config::ClusterConfig};
+use dfs_common::{ChunkId, CutEpoch, NodeName, Result, Role, config::ClusterConfig};
 use dfs_crypto::{Credentials, Verifier};
 use lru::LruCache;
 use parking_lot::Mutex;
@@ -33,11 +33,7 @@ pub(super) enum Unproven {
     Removal,
 }
 
-impl Reason for Unproven {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::Unauthorized
-    }
-}
+dfs_common::error_code!(Unproven => Unauthorized);
 
 #[derive(Debug)]
 pub(crate) struct Notary {

@@ -23,7 +23,7 @@ const COPIES_TO_SET_ASIDE: usize = 1;
 const COPIES_TO_EMPTY: usize = 2;
 
 /// An open store and its directory, before the node has a network.
-pub(super) struct Opened {
+pub(super) struct OpenStore {
     pub(super) directory: DataDirectory,
     pub(super) store: ChunkStore,
     pub(super) report: RecoveryReport,
@@ -31,7 +31,7 @@ pub(super) struct Opened {
 }
 
 /// The locked data directory and the incarnation of this start.
-pub(super) struct Held {
+pub(super) struct HeldDirectory {
     pub(super) directory: DataDirectory,
     pub(super) incarnation: Incarnation,
 }
@@ -45,10 +45,10 @@ pub(super) struct Owner {
 }
 
 /// Outcome of opening the store.
-pub(super) enum Opening {
-    Done(Box<Opened>),
+pub(super) enum OpenOutcome {
+    Done(Box<OpenStore>),
     /// The store cannot be trusted; the text says why.
-    Condemned(Held, String),
+    Condemned(HeldDirectory, String),
 }
 
 pub(super) fn open_disk(at: &Path) -> Result<RealDisk> {
@@ -58,30 +58,30 @@ pub(super) fn open_disk(at: &Path) -> Result<RealDisk> {
     })
 }
 
-pub(super) fn open_store(options: &StorageOptions, owner: Owner) -> Result<Opening> {
+pub(super) fn open_store(options: &StorageOptions, owner: Owner) -> Result<OpenOutcome> {
     let directory = DataDirectory::open(&options.data, owner.cluster, owner.name)?;
     let incarnation = starts::begin(&options.data)?;
-    let held = Held { directory, incarnation };
+    let held = HeldDirectory { directory, incarnation };
     if let Some(reason) = &options.condemned {
-        return Ok(Opening::Condemned(held, reason.clone()));
+        return Ok(OpenOutcome::Condemned(held, reason.clone()));
     }
     let disk = open_disk(&held.directory.chunks())?;
     if let Some(reason) = ChunkStore::poisoned(&disk)? {
-        return Ok(Opening::Condemned(held, reason));
+        return Ok(OpenOutcome::Condemned(held, reason));
     }
-    open_held(options, held, owner).map(|opened| Opening::Done(Box::new(opened)))
+    open_held(options, held, owner).map(|opened| OpenOutcome::Done(Box::new(opened)))
 }
 
 /// Waits until the store may be replaced or an administrator trusts it, then opens the new store or
 /// the old one.
 pub(super) async fn rebuild(
     options: &StorageOptions,
-    held: Held,
+    held: HeldDirectory,
     owner: Owner,
     reason: String,
     (network, address): (&NodeNetwork, SocketAddr),
     shutdown: &CancellationToken,
-) -> Result<Opened> {
+) -> Result<OpenStore> {
     tracing::error!(reason, "the store cannot be trusted: it is rebuilt from the peers");
     let copies = match held.directory.aside()? {
         None => COPIES_TO_SET_ASIDE,
@@ -105,7 +105,7 @@ pub(super) async fn rebuild(
 }
 
 /// Sets the store aside, or empties it if another one is set aside already, and creates a new one.
-fn renew(options: &StorageOptions, held: Held, owner: Owner, reason: &str) -> Result<Opened> {
+fn renew(options: &StorageOptions, held: HeldDirectory, owner: Owner, reason: &str) -> Result<OpenStore> {
     let at = held.directory.chunks();
     let disk = open_disk(&at)?;
     if held.directory.aside()?.is_none() {
@@ -126,7 +126,7 @@ fn renew(options: &StorageOptions, held: Held, owner: Owner, reason: &str) -> Re
 
 /// Reopens a condemned store as it is, because an administrator trusts it. Checksums show which of
 /// its data is sound.
-fn reopen(options: &StorageOptions, held: Held, owner: Owner, reason: &str) -> Result<Opened> {
+fn reopen(options: &StorageOptions, held: HeldDirectory, owner: Owner, reason: &str) -> Result<OpenStore> {
     let at = held.directory.chunks();
     tracing::warn!(reason, "an administrator trusts the store: it is opened again");
     let disk = open_disk(&at)?;
@@ -143,8 +143,8 @@ fn reopen(options: &StorageOptions, held: Held, owner: Owner, reason: &str) -> R
     })
 }
 
-fn open_held(options: &StorageOptions, held: Held, owner: Owner) -> Result<Opened> {
-    let Held { directory, incarnation } = held;
+fn open_held(options: &StorageOptions, held: HeldDirectory, owner: Owner) -> Result<OpenStore> {
+    let HeldDirectory { directory, incarnation } = held;
     let at = directory.chunks();
     let disk = open_disk(&at)?;
     let capacity = match options.capacity_bytes {
@@ -166,7 +166,7 @@ fn open_held(options: &StorageOptions, held: Held, owner: Owner) -> Result<Opene
             "damage on disk"
         );
     }
-    Ok(Opened {
+    Ok(OpenStore {
         directory,
         store,
         report,

@@ -31,7 +31,7 @@ pub struct StorageOptions {
 
 /// Why a server has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ended {
+pub enum StopReason {
     /// The caller stopped it.
     Stopped,
     /// The node no longer acknowledges requests. If `condemned`, its store cannot be trusted and

@@ -111,7 +111,7 @@ pub(crate) async fn entrances(node: Arc<Node>) {
                     .map(|(other, _)| *other),
             );
             let knock = |other| async move {
-                let is_barred = node.network.is_barred(table.address(other)?).await;
+                let is_barred = node.network.transport.is_barred(table.address(other)?).await;
                 let was_barred = node.neighbours.lock().is_barred(other);
                 let entrance = if !is_barred {
                     Entrance::Open

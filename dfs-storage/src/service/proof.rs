@@ -7,9 +7,7 @@ use dfs_common::units::MAX_CHUNK_BLOCKS;
 use dfs_common::wire::Lane;
 use dfs_common::wire::storage::{MutateRequest, Mutation, StorageRequest, StorageResponse};
 use dfs_common::wire::warrant::{Deed, Warrant};
-use dfs_common::{
-    BlockIndex, ChainId, ChainInfo, ChunkId, ChunkVersion, Epoch, ErrorCode, NodeName, Reason, Result, Role, StorageId,
-};
+use dfs_common::{BlockIndex, ChainId, ChainInfo, ChunkId, ChunkVersion, Epoch, NodeName, Result, Role, StorageId};
 
 use super::node::Node;
 use crate::store::ChunkStore;
@@ -23,11 +21,7 @@ struct UpToDate {
     witness: StorageId,
 }
 
-impl Reason for UpToDate {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::ConditionFailed
-    }
-}
+dfs_common::error_code!(UpToDate => ConditionFailed);
 
 /// Gives a range removal the warrant that the head sends on with each chunk. In Byzantine mode, an
 /// order of the group waits here for three servers.

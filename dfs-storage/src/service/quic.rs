@@ -18,7 +18,7 @@ use dfs_net::{Class, Endpoint, Incoming, Outgoing, Peer, Service, Urgency, Weigh
 use dfs_tasks::Span;
 use parking_lot::Mutex;
 
-use super::network::{Answering, Transport};
+use super::network::{AnswerFuture, Transport};
 use super::node::Node;
 use super::{batch, handler, metrics};
 
@@ -34,6 +34,8 @@ const FORWARD_COST: Duration = Duration::from_micros(100);
 /// The same for each write of a batch.
 const BATCHED_COST: Duration = Duration::from_micros(40);
 
+#[derive(derive_more::Debug)]
+#[debug("QuicTransport {{ .. }}")]
 pub(crate) struct QuicTransport {
     endpoint: Endpoint,
     /// Held here because a connection closes when its last peer handle is dropped. One per name,
@@ -62,12 +64,6 @@ impl QuicTransport {
     }
 }
 
-impl std::fmt::Debug for QuicTransport {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("QuicTransport").finish_non_exhaustive()
-    }
-}
-
 impl Transport for QuicTransport {
     fn storage<'a>(
         &'a self,
@@ -77,7 +73,7 @@ impl Transport for QuicTransport {
         request: &'a StorageRequest,
         payload: &'a [Bytes],
         deadline: Duration,
-    ) -> Answering<'a, (StorageResponse, Bytes)> {
+    ) -> AnswerFuture<'a, (StorageResponse, Bytes)> {
         Box::pin(async move {
             let peer = self.peer(to, address);
             peer.call_storage(how, request, payload, deadline)
@@ -92,7 +88,7 @@ impl Transport for QuicTransport {
         address: SocketAddr,
         request: &'a MetaRequest,
         deadline: Duration,
-    ) -> Answering<'a, MetaResponse> {
+    ) -> AnswerFuture<'a, MetaResponse> {
         Box::pin(async move {
             let peer = self.peer(to, address);
             let (response, _) = peer

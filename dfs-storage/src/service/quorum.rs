@@ -9,7 +9,7 @@ use dfs_common::wire::byzantine::{MEMBERS, QUORUM, WITNESSES};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, UpdateId};
 use dfs_common::wire::storage::StorageRequest;
 use dfs_common::wire::warrant::Signature;
-use dfs_common::{AccessKey, Capability, ErrorCode, NodeName, Reason, Result, UserId, codec};
+use dfs_common::{AccessKey, Capability, NodeName, Result, UserId, codec};
 use dfs_net::GroupLeader;
 use dfs_net::quorum::{Call, ask_all};
 use lru::LruCache;
@@ -31,14 +31,10 @@ enum Refusal {
     Unvouched(UserId),
 }
 
-impl Reason for Refusal {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::Alone(_) => ErrorCode::ConditionFailed,
-            Self::Unvouched(_) => ErrorCode::Unauthorized,
-        }
-    }
-}
+dfs_common::error_code!(Refusal {
+    Alone => ConditionFailed,
+    Unvouched => Unauthorized,
+});
 
 /// When a server has asked, and its signature.
 type Order = (Instant, Option<Signature>);
@@ -66,10 +62,8 @@ impl Quorum {
     pub(crate) async fn ask(&self, request: &MetaRequest, time: Duration) -> Result<MetaResponse> {
         let (request, id) = (Arc::new(request.clone()), UpdateId::fresh());
         let call = |at: usize, time| -> Call {
-            let (call, keys) = (
-                self.group.call_copy(at, (Arc::clone(&request), id), time),
-                Arc::clone(&self.keys),
-            );
+            let call = self.group.call_copy(at, (Arc::clone(&request), id), time);
+            let keys = Arc::clone(&self.keys);
             Box::pin(async move {
                 let answer = call.await;
                 if let MetaResponse::Heartbeat(answer) = &answer {

@@ -56,8 +56,8 @@ pub(super) async fn wait_for_verdict(
     let mut said = None;
     loop {
         match ask(network, me, reason).await {
-            Ok(Heard::Trusted) => return Verdict::Reopen,
-            Ok(Heard::Table(table)) => {
+            Ok(LeaderAnswer::Trusted) => return Verdict::Reopen,
+            Ok(LeaderAnswer::Table(table)) => {
                 let needed = chains_that_need(&table, me.node, copies);
                 if needed.is_empty() {
                     return Verdict::BeginAnew;
@@ -71,7 +71,7 @@ pub(super) async fn wait_for_verdict(
                     said = Some(needed);
                 }
             }
-            Ok(Heard::Nothing) => network.look_for_successor().await,
+            Ok(LeaderAnswer::Nothing) => network.look_for_successor().await,
             Err(error) => tracing::debug!(%error, "no answer yet whether the store may be replaced"),
         }
         tokio::select! {
@@ -82,14 +82,14 @@ pub(super) async fn wait_for_verdict(
 }
 
 /// The leader's answer to a node whose store is closed.
-enum Heard {
+enum LeaderAnswer {
     Table(std::sync::Arc<RoutingTable>),
     Trusted,
     Nothing,
 }
 
 /// Reports the fault to the metadata group and returns its answer.
-async fn ask(network: &NodeNetwork, me: Me, reason: &str) -> Result<Heard> {
+async fn ask(network: &NodeNetwork, me: Me, reason: &str) -> Result<LeaderAnswer> {
     let heartbeat = MetaRequest::Heartbeat(Heartbeat {
         sessions: 0,
         configured: network.configured(),
@@ -112,10 +112,10 @@ async fn ask(network: &NodeNetwork, me: Me, reason: &str) -> Result<Heard> {
             let table = answer
                 .routing
                 .and_then(|whole| whole.applied_to(&RoutingTable::default()));
-            Ok(table.map_or(Heard::Nothing, Heard::Table))
+            Ok(table.map_or(LeaderAnswer::Nothing, LeaderAnswer::Table))
         }
-        MetaResponse::ReopenStore { store } if store == me.store => Ok(Heard::Trusted),
+        MetaResponse::ReopenStore { store } if store == me.store => Ok(LeaderAnswer::Trusted),
         MetaResponse::Failed(error) => Err(error),
-        _ => Ok(Heard::Nothing),
+        _ => Ok(LeaderAnswer::Nothing),
     }
 }

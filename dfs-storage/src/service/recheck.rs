@@ -14,7 +14,7 @@ use dfs_common::units::MAX_CHUNK_BLOCKS;
 use dfs_common::wire::Lane;
 use dfs_common::wire::read_digest::digest_of_blocks;
 use dfs_common::wire::storage::{ChunkState, DamageOutcome, FoundBy, StorageRequest, StorageResponse};
-use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, Epoch, ErrorCode, Reason, Result, StorageId};
+use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, Epoch, ErrorCode, Result, StorageId};
 
 use super::blocking::blocking;
 use super::node::Node;
@@ -27,18 +27,14 @@ const CHUNKS_MAX: usize = 64;
 const PATCH_BLOCKS: u32 = 64;
 
 #[derive(Debug, thiserror::Error)]
-enum Unrepaired {
+enum RepairError {
     #[error("it is being written, or the other members do not agree on it")]
     Unsteady,
     #[error("it is being written, or snapshots need blocks of it that this node lacks")]
     Refused,
 }
 
-impl Reason for Unrepaired {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::ConditionFailed
-    }
-}
+dfs_common::error_code!(RepairError => ConditionFailed);
 
 /// Both other members agree against this node.
 #[derive(Debug, PartialEq, Eq)]
@@ -81,10 +77,8 @@ async fn look(node: &Node, chain: ChainId, chunk: ChunkId) -> Result<Option<Diff
         _ => return Ok(None),
     };
     let request = StorageRequest::ChunkState { chain, chunk };
-    let (head, other) = (
-        ask(node, others[0], &request).await?.0,
-        ask(node, others[1], &request).await?.0,
-    );
+    let head = ask(node, others[0], &request).await?.0;
+    let other = ask(node, others[1], &request).await?.0;
     // A member with a write that it could not apply or pass on differs without being wrong.
     let is_quiet = node
         .driver
@@ -150,7 +144,7 @@ async fn fetch(node: &Node, chain: ChainId, found: &Difference, first: u32) -> R
                 payload,
             })
         }
-        _ => Err(Unrepaired::Unsteady.into()),
+        _ => Err(RepairError::Unsteady.into()),
     }
 }
 
@@ -161,14 +155,14 @@ async fn repair(node: &Node, chain: ChainId, found: Difference) -> Result<()> {
         patches.push(fetch(node, chain, &found, first).await?);
     }
     if look(node, chain, chunk).await?.as_ref() != Some(&found) || !node.has_lease() {
-        return Err(Unrepaired::Unsteady.into());
+        return Err(RepairError::Unsteady.into());
     }
     let adopt = || {
         let is_adopted = node.store.adopt(chain, found.own, &found.theirs, &patches)?;
         node.store.sync().map(|()| is_adopted)
     };
     if !blocking(usize::MAX, adopt)? {
-        return Err(Unrepaired::Refused.into());
+        return Err(RepairError::Refused.into());
     }
     let what = "it had other blocks than the rest of its chain";
     if node.damage.note(Some(chain), chunk, FoundBy::Read, what.to_owned()) {

@@ -21,8 +21,8 @@ use dfs_common::wire::storage::{
     BlockCondition, BlockRun, ChunkState, MutateRequest, Mutation, StorageRequest, StorageResponse,
 };
 use dfs_common::{
-    ChainId, ChunkId, ChunkVersion, Epoch, Error, ErrorCode, Level, MAX_EARLIER_EPOCHS, Reason, RequestId, Result,
-    StorageId, Uncut, VolumeId,
+    ChainId, ChunkId, ChunkVersion, Epoch, Error, ErrorCode, Level, MAX_EARLIER_EPOCHS, RequestId, Result, StorageId,
+    Uncut, VolumeId,
 };
 
 use super::blocking::blocking;
@@ -410,13 +410,9 @@ enum PassError {
     Unexpected(String),
 }
 
-impl Reason for PassError {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::DamagedHere(_) => ErrorCode::Corrupt,
-            Self::Changed { .. } => ErrorCode::Overloaded,
-            Self::EpochOver { .. } => ErrorCode::StaleEpoch,
-            Self::WrongSize { .. } | Self::Inconsistent(_) | Self::Unexpected(_) => ErrorCode::BadMessage,
-        }
-    }
-}
+dfs_common::error_code!(PassError {
+    DamagedHere => Corrupt,
+    Changed => Overloaded,
+    EpochOver => StaleEpoch,
+    WrongSize | Inconsistent | Unexpected => BadMessage,
+});

@@ -1,6 +1,6 @@
 //! Why this node refuses a request that never reaches its member of the chain.
 
-use dfs_common::{ChainId, ChunkId, ErrorCode, NodeName, Reason, StorageId};
+use dfs_common::{ChainId, ChunkId, NodeName, StorageId};
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum RequestError {
@@ -30,15 +30,11 @@ pub(super) enum RequestError {
     TimedOut { chain: ChainId, deadline_ms: u128 },
 }
 
-impl Reason for RequestError {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::OtherRole(_) | Self::OtherChain { .. } | Self::NotMember { .. } => ErrorCode::Unauthorized,
-            Self::NotPredecessor { .. } => ErrorCode::StaleEpoch,
-            Self::Stopping(_) => ErrorCode::Unreachable,
-            Self::TooManyDataIds { .. } | Self::TooManyBlocks { .. } | Self::NotForNode => ErrorCode::BadMessage,
-            Self::Replaced(_) => ErrorCode::Overloaded,
-            Self::TimedOut { .. } => ErrorCode::Timeout,
-        }
-    }
-}
+dfs_common::error_code!(RequestError {
+    OtherRole | OtherChain | NotMember => Unauthorized,
+    NotPredecessor => StaleEpoch,
+    Stopping => Unreachable,
+    TooManyDataIds | TooManyBlocks | NotForNode => BadMessage,
+    Replaced => Overloaded,
+    TimedOut => Timeout,
+});

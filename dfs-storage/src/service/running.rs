@@ -18,7 +18,7 @@ use super::damage::DamageTable;
 use super::directory::DataDirectory;
 use super::network::NodeNetwork;
 use super::node::Node;
-use super::opening::Opened;
+use super::opening::OpenStore;
 use super::refusals::Refusals;
 use super::scrub::Scrub;
 use super::signs::Meter;
@@ -36,7 +36,7 @@ const QUIET_TICK: Duration = Duration::from_millis(230);
 
 /// A node and its tasks.
 #[derive(Debug)]
-pub(super) struct Running {
+pub(super) struct RunningNode {
     pub(super) node: Arc<Node>,
     /// Keeps the directory locked while the node runs.
     _directory: DataDirectory,
@@ -44,9 +44,9 @@ pub(super) struct Running {
     pub(super) tasks: tokio::task::JoinSet<()>,
 }
 
-impl Running {
+impl RunningNode {
     pub(super) fn start(
-        opened: Opened,
+        opened: OpenStore,
         id: StorageId,
         advertised: SocketAddr,
         network: NodeNetwork,

@@ -11,10 +11,10 @@ use dfs_net::{BoxFuture, Endpoint};
 use tokio_util::sync::CancellationToken;
 
 use super::network::{NodeNetwork, Transport};
-use super::opening::{Opening, Owner, open_store, rebuild};
-use super::options::{Ended, StorageOptions};
+use super::opening::{OpenOutcome, Owner, open_store, rebuild};
+use super::options::{StopReason, StorageOptions};
 use super::quic::{QuicTransport, StorageService};
-use super::running::Running;
+use super::running::RunningNode;
 use super::start_error::StartError;
 use super::{capacity, metrics};
 
@@ -27,7 +27,7 @@ const CLOSE_WAIT: Duration = Duration::from_secs(2);
 
 /// A running storage server.
 pub struct StorageServer {
-    pub(super) running: Running,
+    pub(super) running: RunningNode,
     address: SocketAddr,
     endpoint: Endpoint,
     closing: CancellationToken,
@@ -65,8 +65,8 @@ impl StorageServer {
             .await
             .map_err(StartError::panicked("opening the store"))??;
         let incarnation = match &opening {
-            Opening::Done(opened) => opened.incarnation,
-            Opening::Condemned(held, _) => held.incarnation,
+            OpenOutcome::Done(opened) => opened.incarnation,
+            OpenOutcome::Condemned(held, _) => held.incarnation,
         };
         let endpoint = Endpoint::bind_as(&credentials, options.listen, incarnation)
             .await
@@ -78,8 +78,8 @@ impl StorageServer {
         let transport: Arc<dyn Transport> = Arc::new(QuicTransport::new(endpoint.clone()));
         let network = || NodeNetwork::of(Arc::clone(&transport), &options.config, credentials.issue());
         let opened = match opening {
-            Opening::Done(opened) => *opened,
-            Opening::Condemned(held, reason) => {
+            OpenOutcome::Done(opened) => *opened,
+            OpenOutcome::Condemned(held, reason) => {
                 rebuild(&options, held, owner, reason, (&network(), advertised), shutdown).await?
             }
         };
@@ -94,7 +94,7 @@ impl StorageServer {
         let (data, chunks) = (opened.directory.path().to_path_buf(), opened.directory.chunks());
         let mut network = network();
         network.notary = super::notary::Notary::of(&options.config, &credentials)?;
-        let mut running = Running::start(opened, owner.id, advertised, network, options.scrub_bytes_per_s)?;
+        let mut running = RunningNode::start(opened, owner.id, advertised, network, options.scrub_bytes_per_s)?;
         let deletion = super::deletion::watch(Arc::clone(&running.node), chunks);
         running.tasks.spawn(dfs_tasks::erased(deletion));
         if options.capacity_bytes.is_none() {
@@ -144,16 +144,16 @@ impl StorageServer {
         }
     }
 
-    fn faulty(&self) -> Ended {
+    fn faulty(&self) -> StopReason {
         let store = &self.running.node.store;
         let condemned = store.condemned();
         if condemned.is_none()
             && let Some(reason) = store.fault()
         {
-            return Ended::Short { reason };
+            return StopReason::Short { reason };
         }
         let reason = condemned.clone().or_else(|| self.running.node.current_fault());
-        Ended::Faulty {
+        StopReason::Faulty {
             reason: reason.unwrap_or_default(),
             condemned: condemned.is_some(),
         }
@@ -166,11 +166,11 @@ impl StorageServer {
     ///
     /// # Errors
     /// If the store cannot be closed cleanly.
-    pub async fn run_until(self, shutdown: CancellationToken) -> Result<Ended> {
+    pub async fn run_until(self, shutdown: CancellationToken) -> Result<StopReason> {
         let node = &self.running.node;
         let failed = async {
             node.failed.cancelled().await;
-            if !self.ends_on_fault && !matches!(self.faulty(), Ended::Short { .. }) {
+            if !self.ends_on_fault && !matches!(self.faulty(), StopReason::Short { .. }) {
                 std::future::pending::<()>().await;
             }
         };
@@ -181,7 +181,7 @@ impl StorageServer {
                 // chains at once.
                 tokio::time::sleep(FAULT_REPORT_TIME).await;
                 let ended = self.faulty();
-                if matches!(ended, Ended::Short { .. }) {
+                if matches!(ended, StopReason::Short { .. }) {
                     // The resource may stay short for a while, so this process releases what it
                     // holds of it.
                     self.running.node.stopping.cancel();
@@ -198,7 +198,7 @@ impl StorageServer {
         self.closing.cancel();
         self.endpoint.close().await;
         let _ = self.serving.await;
-        stopped.map(|()| Ended::Stopped)
+        stopped.map(|()| StopReason::Stopped)
     }
 }
 

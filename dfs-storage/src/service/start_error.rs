@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use dfs_common::{ClusterId, ErrorCode, NodeName, Reason};
+use dfs_common::{ClusterId, NodeName};
 use dfs_crypto::CryptoError;
 use tokio::task::JoinError;
 
@@ -45,18 +45,9 @@ impl StartError {
     }
 }
 
-impl Reason for StartError {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::Credentials { .. } => ErrorCode::Unauthorized,
-            Self::OtherCluster { .. } | Self::OtherRole(_) => ErrorCode::Incompatible,
-            Self::Disk { .. }
-            | Self::Reopen { .. }
-            | Self::Record { .. }
-            | Self::Lot(_)
-            | Self::Randomness(_)
-            | Self::Panicked { .. } => ErrorCode::Internal,
-            Self::StoppedWhileCondemned(_) => ErrorCode::Poisoned,
-        }
-    }
-}
+dfs_common::error_code!(StartError {
+    Credentials => Unauthorized,
+    OtherCluster | OtherRole => Incompatible,
+    Disk | Reopen | Record | Lot | Randomness | Panicked => Internal,
+    StoppedWhileCondemned => Poisoned,
+});

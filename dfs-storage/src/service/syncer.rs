@@ -8,7 +8,7 @@ use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use dfs_common::{Error, ErrorCode, Reason, Result};
+use dfs_common::{Error, Result};
 use dfs_tasks::inline;
 
 use super::signs::Meter;
@@ -33,12 +33,12 @@ const COPIES_UNSYNCED_BYTES: u64 = 16 << 20;
 const MAX_WAITING: usize = 4_096;
 
 /// Called on the sync thread with the result.
-type Done = Box<dyn FnOnce(Result<()>) + Send>;
+type SyncCallback = Box<dyn FnOnce(Result<()>) + Send>;
 
 #[derive(Debug)]
 pub(crate) struct Syncer {
     /// `None` only wakes the thread.
-    asked: mpsc::SyncSender<Option<Done>>,
+    asked: mpsc::SyncSender<Option<SyncCallback>>,
     /// The thread has been woken for a backlog.
     is_woken: Arc<AtomicBool>,
 }
@@ -51,18 +51,14 @@ enum NoThread {
     Gone,
 }
 
-impl Reason for NoThread {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::NotStarted(_) => ErrorCode::Internal,
-            Self::Gone => ErrorCode::Poisoned,
-        }
-    }
-}
+dfs_common::error_code!(NoThread {
+    NotStarted => Internal,
+    Gone => Poisoned,
+});
 
 impl Syncer {
     pub(crate) fn start(store: ChunkStore, meter: Arc<Meter>) -> Result<(Self, JoinHandle<()>)> {
-        let (asked, requests) = mpsc::sync_channel::<Option<Done>>(MAX_WAITING);
+        let (asked, requests) = mpsc::sync_channel::<Option<SyncCallback>>(MAX_WAITING);
         let is_woken = Arc::<AtomicBool>::default();
         let woken = Arc::clone(&is_woken);
         let thread = std::thread::Builder::new()
@@ -85,7 +81,7 @@ impl Syncer {
                         let _ = meter.watch(|| store.sync());
                     }
                     // Requests that arrive during a sync wait for its end and for the next one.
-                    let waiting: Vec<Done> = first
+                    let waiting: Vec<SyncCallback> = first
                         .into_iter()
                         .chain(requests.try_iter().take(MAX_WAITING).flatten())
                         .collect();

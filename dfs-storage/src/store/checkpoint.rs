@@ -12,8 +12,8 @@ use dfs_common::{ChainId, ChunkId, ClusterId, StorageId};
 
 use super::entry::Entry;
 use super::format::{FILE_VERSION, Lsn, Reader, Sequence, Writer};
-use super::index::{Index, Sealed};
-use super::table::Stored;
+use super::index::{Index, SegmentEnd};
+use super::table::StoredEntry;
 
 pub(super) const CHECKPOINT_FILE: &str = "checkpoint";
 
@@ -39,7 +39,7 @@ pub(super) struct Header {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct SegmentEntry {
     pub(super) slot: u32,
-    pub(super) sealed: Sealed,
+    pub(super) sealed: SegmentEnd,
     pub(super) rotten: bool,
 }
 
@@ -104,7 +104,7 @@ pub(super) fn encode(header: &Header, segments: &SegmentTable, chunks: Chunks) -
 pub(super) struct Checkpoint {
     pub(super) header: Header,
     pub(super) segments: SegmentTable,
-    pub(super) chunks: Vec<(ChainId, ChunkId, Stored)>,
+    pub(super) chunks: Vec<(ChainId, ChunkId, StoredEntry)>,
 }
 
 /// `None` unless the checkpoint is complete and undamaged.
@@ -132,7 +132,7 @@ pub(super) fn decode(bytes: &[u8]) -> Option<Checkpoint> {
         let sequence = Sequence(reader.u64()?);
         let segment = SegmentEntry {
             slot: reader.u32()?,
-            sealed: Sealed {
+            sealed: SegmentEnd {
                 end: reader.u32()?,
                 last: Lsn(reader.u64()?),
             },

@@ -15,7 +15,7 @@ use dfs_disk::DiskFile;
 
 use super::entry::{Entry, Extent, Health, replace};
 use super::format::{Lsn, RECORD_HEADER_BYTES, Sequence};
-use super::table::{Stored, Table};
+use super::table::{StoredEntry, Table};
 
 /// A segment in use.
 pub(super) struct SegmentFile {
@@ -28,7 +28,7 @@ pub(super) struct Segment {
     pub(super) file: Arc<SegmentFile>,
     pub(super) live_bytes: u64,
     /// `Some` once nothing more is appended to it.
-    pub(super) sealed: Option<Sealed>,
+    pub(super) sealed: Option<SegmentEnd>,
     /// Extents of staged copies in this segment.
     pub(super) staged: u32,
     /// The segment has known damage. It is not compacted, so that its sound data stays where it is.
@@ -48,7 +48,7 @@ impl Segment {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Sealed {
+pub(super) struct SegmentEnd {
     /// Where its records end.
     pub(super) end: u32,
     pub(super) last: Lsn,
@@ -80,7 +80,7 @@ pub(super) struct Publication {
 }
 
 /// What a mutation has done to its entry.
-struct Mutated {
+struct EntryChange {
     taken: Vec<Extent>,
     put: Vec<Extent>,
     /// The part of `taken` that a pin keeps.
@@ -91,7 +91,7 @@ struct Mutated {
 }
 
 impl Entry {
-    fn mutate(&mut self, (lsn, origin, version): (Lsn, Origin, ChunkVersion), effect: &IndexChange) -> Mutated {
+    fn mutate(&mut self, (lsn, origin, version): (Lsn, Origin, ChunkVersion), effect: &IndexChange) -> EntryChange {
         let was_removed = self.removed;
         self.lsn = lsn;
         self.advance(origin, version);
@@ -111,7 +111,7 @@ impl Entry {
         if matches!(effect, IndexChange::Remove) && self.pins.is_empty() {
             self.health = Health::Sound;
         }
-        Mutated {
+        EntryChange {
             taken,
             put,
             kept,
@@ -216,32 +216,26 @@ impl Index {
 
     fn account<'a>(&mut self, taken: impl IntoIterator<Item = &'a Extent>, put: impl IntoIterator<Item = &'a Extent>) {
         for extent in put {
-            self.live_bytes += extent.cost_bytes();
-            if let Some(segment) = self.segments.get_mut(&extent.sequence) {
-                segment.live_bytes += extent.cost_bytes();
-            }
+            self.add_live(extent.sequence, extent.cost_bytes());
         }
         for extent in taken {
-            self.live_bytes = self.live_bytes.saturating_sub(extent.cost_bytes());
-            if let Some(segment) = self.segments.get_mut(&extent.sequence) {
-                segment.live_bytes = segment.live_bytes.saturating_sub(extent.cost_bytes());
-            }
+            self.remove_live(extent.sequence, extent.cost_bytes());
         }
     }
 
-    /// Counts a chunk's base record as live.
-    fn add_base(&mut self, base: Sequence, bytes: u32) {
-        self.live_bytes += u64::from(bytes);
-        if let Some(segment) = self.segments.get_mut(&base) {
-            segment.live_bytes += u64::from(bytes);
+    /// Counts bytes of a segment as live.
+    fn add_live(&mut self, sequence: Sequence, bytes: u64) {
+        self.live_bytes += bytes;
+        if let Some(segment) = self.segments.get_mut(&sequence) {
+            segment.live_bytes += bytes;
         }
     }
 
-    /// Counts a chunk's base record as dead.
-    fn remove_base(&mut self, base: Sequence, bytes: u32) {
-        self.live_bytes = self.live_bytes.saturating_sub(u64::from(bytes));
-        if let Some(segment) = self.segments.get_mut(&base) {
-            segment.live_bytes = segment.live_bytes.saturating_sub(u64::from(bytes));
+    /// Counts bytes of a segment as dead.
+    fn remove_live(&mut self, sequence: Sequence, bytes: u64) {
+        self.live_bytes = self.live_bytes.saturating_sub(bytes);
+        if let Some(segment) = self.segments.get_mut(&sequence) {
+            segment.live_bytes = segment.live_bytes.saturating_sub(bytes);
         }
     }
 
@@ -269,7 +263,7 @@ impl Index {
     }
 
     /// Inserts a chunk from a checkpoint or a `State` record.
-    pub(super) fn restore(&mut self, chain: ChainId, chunk: ChunkId, entry: impl Into<Stored>) {
+    pub(super) fn restore(&mut self, chain: ChainId, chunk: ChunkId, entry: impl Into<StoredEntry>) {
         let stored = entry.into();
         let entry = stored.entry();
         self.live_chunks += u64::from(!entry.removed);
@@ -302,7 +296,7 @@ impl Index {
                 entry.lsn = lsn;
                 entry.base = sequence;
                 self.account([], entry.all_extents());
-                self.add_base(sequence, entry.base_bytes);
+                self.add_live(sequence, u64::from(entry.base_bytes));
                 self.restore(chain, chunk, entry);
             }
             IndexChange::Write(_) | IndexChange::Punch(_) | IndexChange::Remove => {
@@ -318,7 +312,7 @@ impl Index {
                     };
                     let change = mutate(&mut entry);
                     self.chunks.insert(chain, chunk, entry.into());
-                    self.add_base(sequence, RECORD_HEADER_BYTES as u32);
+                    self.add_live(sequence, RECORD_HEADER_BYTES as u64);
                     change
                 });
                 if !change.kept.is_empty() {
@@ -345,7 +339,7 @@ impl Index {
         let entry = stored.entry();
         self.live_chunks -= u64::from(!entry.removed);
         self.account(entry.all_extents(), []);
-        self.remove_base(entry.base, entry.base_bytes);
+        self.remove_live(entry.base, u64::from(entry.base_bytes));
     }
 }
 

@@ -18,7 +18,7 @@ use super::entry::{Entry, Extent};
 use super::error::StoreError;
 use super::format::{Kind, checksums, is_run, payload_bytes};
 use super::index::IndexChange;
-use super::log::{Draft, Log, Staged};
+use super::log::{Draft, Log, StagedCopy};
 use super::types::Urgency;
 
 /// Origin of the records that the store writes on its own.
@@ -78,7 +78,7 @@ impl Log {
         self.release(staged.as_ref());
     }
 
-    fn release(&self, staged: Option<&Staged>) {
+    fn release(&self, staged: Option<&StagedCopy>) {
         let Some(staged) = staged else { return };
         let mut index = self.index.write();
         for extent in staged.extents.values() {
@@ -93,7 +93,7 @@ impl Log {
         let mut state = self.lock();
         state.check()?;
         let extents = BTreeMap::new();
-        state.staged.insert(chunk, Staged { chain, extents });
+        state.staged.insert(chunk, StagedCopy { chain, extents });
         Ok(())
     }
 

@@ -20,14 +20,14 @@ use super::types::{RecoveryReport, Rot};
 const MAX_SEQUENCES_TRIED: u64 = 100_000;
 
 /// A segment that contains records according to its header.
-pub(super) struct Found {
+pub(super) struct UsedSegment {
     pub(super) header: SegmentHeader,
     pub(super) file: Arc<SegmentFile>,
 }
 
 /// The segment files of a store, sorted by the state in their headers.
 pub(super) struct Inventory {
-    pub(super) used: BTreeMap<Sequence, Found>,
+    pub(super) used: BTreeMap<Sequence, UsedSegment>,
     pub(super) free: VecDeque<FreeSegment>,
     pub(super) damaged: Vec<(u32, Arc<dyn DiskFile>)>,
     pub(super) slots: u32,
@@ -81,7 +81,7 @@ pub(super) fn inventory(disk: &dyn Disk, geometry: &Geometry) -> Result<Inventor
                     SegmentState::Used => {
                         let sequence = header.sequence;
                         let file = Arc::new(SegmentFile { slot, sequence, file });
-                        out.used.insert(sequence, Found { header, file });
+                        out.used.insert(sequence, UsedSegment { header, file });
                     }
                 }
             }
@@ -90,7 +90,7 @@ pub(super) fn inventory(disk: &dyn Disk, geometry: &Geometry) -> Result<Inventor
     Ok(out)
 }
 
-pub(super) fn scan_segment(found: &Found, geometry: &Geometry) -> Result<Scan, StoreError> {
+pub(super) fn scan_segment(found: &UsedSegment, geometry: &Geometry) -> Result<Scan, StoreError> {
     let mut bytes = vec![0; geometry.segment_size_bytes as usize];
     found
         .file
@@ -164,7 +164,7 @@ pub(super) fn heal_headers(
         inventory.next_sequence = inventory.next_sequence.max(Sequence(header.sequence.0 + 1));
         let sequence = header.sequence;
         let file = Arc::new(SegmentFile { slot, sequence, file });
-        inventory.used.insert(sequence, Found { header, file });
+        inventory.used.insert(sequence, UsedSegment { header, file });
     }
     for &(slot, _) in &left {
         report.rot.push(Rot {

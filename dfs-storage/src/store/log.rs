@@ -28,7 +28,7 @@ use super::format::{
     DATA_START, Kind, Lsn, RECORD_ALIGN_BYTES, RecordHeader, SegmentHeader, SegmentState, Sequence, is_body_of, is_run,
     record_length_bytes,
 };
-use super::index::{Index, IndexChange, Publication, Sealed, Segment, SegmentFile};
+use super::index::{Index, IndexChange, Publication, Segment, SegmentEnd, SegmentFile};
 use super::quiet::Quiet;
 use super::segments::{FreeSegment, Geometry, RESERVE_SEGMENTS, segment_name};
 use super::start::Start;
@@ -74,7 +74,7 @@ struct Dirty {
 
 /// Blocks received so far for a chunk's new copy.
 #[derive(Debug)]
-pub(super) struct Staged {
+pub(super) struct StagedCopy {
     pub(super) chain: ChainId,
     /// By their pin, if any, and their first block.
     pub(super) extents: BTreeMap<(Option<SnapshotId>, u32), Extent>,
@@ -120,7 +120,7 @@ pub(super) struct State {
     /// Approximate number of bytes appended since the last sync began: records that were being
     /// written at that moment may be on either side.
     pub(super) unsynced_bytes: u64,
-    pub(super) staged: HashMap<ChunkId, Staged>,
+    pub(super) staged: HashMap<ChunkId, StagedCopy>,
 }
 
 pub(super) struct Log {
@@ -144,7 +144,7 @@ pub(super) struct Log {
     pub(super) checkpoint_interval_bytes: u64,
 }
 
-struct Reserved {
+struct Reservation {
     file: Arc<SegmentFile>,
     offset: u32,
     lsn: Lsn,
@@ -262,7 +262,7 @@ impl Log {
         }
     }
 
-    fn reserve(&self, state: &mut State, draft: &Draft, length: usize) -> Result<Reserved, StoreError> {
+    fn reserve(&self, state: &mut State, draft: &Draft, length: usize) -> Result<Reservation, StoreError> {
         state.check()?;
         if length > self.largest_record_bytes() {
             return Err(StoreError::Invalid {
@@ -289,7 +289,7 @@ impl Log {
         let entry = state.pending_chunks.entry(draft.chunk).or_default();
         *entry = (entry.0 + 1, after);
         state.pending.push_back(Pending { done: None });
-        let place = Reserved {
+        let place = Reservation {
             file: Arc::clone(&state.active),
             offset: state.offset,
             lsn,
@@ -385,7 +385,7 @@ impl Log {
         {
             let mut index = self.index.write();
             if let Some(old) = index.segments.get_mut(&state.active.sequence) {
-                old.sealed = Some(Sealed {
+                old.sealed = Some(SegmentEnd {
                     end: state.offset,
                     last: previous,
                 });
@@ -453,7 +453,7 @@ impl Log {
     fn write(
         &self,
         draft: &Draft,
-        place: &Reserved,
+        place: &Reservation,
         meta: &[u8],
         payload: &[u8],
         effect: IndexChange,

@@ -19,7 +19,7 @@ use super::checkpoint::{self, CHECKPOINT_FILE, Chunks, SegmentEntry};
 use super::entry::Extent;
 use super::error::StoreError;
 use super::format::{DATA_START, Kind, SEGMENT_HEADER_BYTES, SegmentHeader, SegmentHeaderRead, Sequence};
-use super::index::{IndexChange, Sealed, SegmentFile};
+use super::index::{IndexChange, SegmentEnd, SegmentFile};
 use super::log::{Draft, Log, State};
 use super::read::read_extent;
 use super::scan::list_chunks;
@@ -57,7 +57,7 @@ const SHORT_SEGMENTS: u32 = 1;
 
 struct Victim {
     file: Arc<SegmentFile>,
-    sealed: Sealed,
+    sealed: SegmentEnd,
     live_bytes: u64,
     /// Space is short: writers may wait for this.
     urgent: bool,
@@ -80,12 +80,12 @@ impl State {
 }
 
 /// An extent, and the place to which its blocks were copied.
-struct Moved {
+struct MovedExtent {
     from: Extent,
     to: Extent,
 }
 
-impl Moved {
+impl MovedExtent {
     /// New place of the old extent, or of a part of it.
     fn redirect(&self, extent: &Extent) -> Option<Extent> {
         let same = extent.offset == self.from.offset
@@ -369,7 +369,7 @@ impl Log {
             let mut payload = vec![0; run.payload_size_bytes()];
             read_extent(chunk, &from, file, &mut payload)?;
             let to = self.append_data(chain, chunk, &run, &payload, Urgency::Essential)?;
-            moved.push(Moved { from, to });
+            moved.push(MovedExtent { from, to });
         }
         let mut lost = None;
         self.append_state(Draft::state(chain, chunk, ChunkVersion::NONE), |draft, state, index| {

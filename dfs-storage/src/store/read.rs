@@ -21,7 +21,7 @@ use super::types::{ChunkRead, DigestOf, Selection};
 const SUMMARY_BLOCKS: u32 = 256;
 
 /// Extents of a chunk with their segments. While it exists, those segments are not reused.
-pub(super) struct Located {
+pub(super) struct ChunkExtents {
     version: ChunkVersion,
     pub(super) extents: Vec<(Extent, Arc<SegmentFile>)>,
 }
@@ -31,9 +31,9 @@ pub(super) fn locate(
     chunk: ChunkId,
     selection: Selection,
     blocks: Range<u32>,
-) -> Result<Located, StoreError> {
+) -> Result<ChunkExtents, StoreError> {
     let Some(entry) = index.get(chunk) else {
-        return Ok(Located {
+        return Ok(ChunkExtents {
             version: ChunkVersion::NONE,
             extents: Vec::new(),
         });
@@ -53,7 +53,7 @@ pub(super) fn locate(
             Ok((extent, Arc::clone(&segment.file)))
         })
         .collect::<Result<Vec<_>, StoreError>>()?;
-    Ok(Located {
+    Ok(ChunkExtents {
         version: entry.version,
         extents,
     })

@@ -20,7 +20,7 @@ use super::checkpoint::{self, CHECKPOINT_FILE, SegmentTable};
 use super::entry::Health;
 use super::error::StoreError;
 use super::format::{Lsn, Sequence};
-use super::index::{Index, Sealed, Segment, SegmentFile};
+use super::index::{Index, Segment, SegmentEnd, SegmentFile};
 use super::inventory::{Inventory, heal_headers, inventory, scan_segment};
 use super::replay::{Replay, set_health};
 use super::scan::Scan;
@@ -28,7 +28,7 @@ use super::segments::{FreeSegment, Geometry, free_header, segment_name, write_sy
 use super::start::Start;
 use super::types::{RecoveryReport, Rot};
 
-pub(super) struct Recovered {
+pub(super) struct RecoveredStore {
     pub(super) index: Index,
     pub(super) start: Start,
     pub(super) report: RecoveryReport,
@@ -42,7 +42,7 @@ pub(super) fn recover(
     disk: &dyn Disk,
     geometry: &Geometry,
     give_up: &mut dyn FnMut() -> Result<(), StoreError>,
-) -> Result<Recovered, StoreError> {
+) -> Result<RecoveredStore, StoreError> {
     let mut inventory = inventory(disk, geometry)?;
     let mut report = RecoveryReport::default();
     let mut index = Index::default();
@@ -101,7 +101,7 @@ pub(super) fn recover(
     report.segments = index.segments.len() as u64;
     report.chunks = index.len() as u64;
     report.records = replay.records;
-    Ok(Recovered {
+    Ok(RecoveredStore {
         index,
         start: Start {
             active: tail,
@@ -182,7 +182,7 @@ fn replay_segments(
         if last == Some(sequence) {
             replay.finish(report, found, end);
         }
-        segment.sealed = Some(Sealed { end, last: replay.last });
+        segment.sealed = Some(SegmentEnd { end, last: replay.last });
         segment.rotten = report.rot.iter().any(|rot| rot.file == segment_name(found.file.slot));
         index.segments.insert(sequence, segment);
         tail = Some((Arc::clone(&found.file), end));

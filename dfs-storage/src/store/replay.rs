@@ -9,7 +9,7 @@ use dfs_common::{ChunkId, CutEpoch};
 use super::entry::{Extent, Health};
 use super::format::{DATA_START, Kind, Lsn, Sequence};
 use super::index::{Index, IndexChange, Publication};
-use super::inventory::Found;
+use super::inventory::UsedSegment;
 use super::scan::{Scan, ScannedRecord};
 use super::segments::segment_name;
 use super::types::{RecoveryReport, Rot};
@@ -36,7 +36,7 @@ impl Replay {
         &mut self,
         index: &mut Index,
         report: &mut RecoveryReport,
-        found: &Found,
+        found: &UsedSegment,
         scanned: &Scan,
         before: Option<Sequence>,
     ) -> Option<u32> {
@@ -86,7 +86,7 @@ impl Replay {
 
     /// Called after the last segment, whose records end at `end`. The log must reach the durable
     /// mark.
-    pub(super) fn finish(&mut self, report: &mut RecoveryReport, found: &Found, end: u32) {
+    pub(super) fn finish(&mut self, report: &mut RecoveryReport, found: &UsedSegment, end: u32) {
         if self.cut || self.last >= self.durable {
             return;
         }
@@ -101,7 +101,7 @@ impl Replay {
     }
 
     /// Whether the log continues with this segment, although records before it may be missing.
-    fn passes_gap(&mut self, report: &mut RecoveryReport, found: &Found, before: Option<Sequence>) -> bool {
+    fn passes_gap(&mut self, report: &mut RecoveryReport, found: &UsedSegment, before: Option<Sequence>) -> bool {
         let header = &found.header;
         if header.previous <= self.last {
             return true;
@@ -143,7 +143,7 @@ impl Replay {
         report.torn_tail_bytes += u64::from(end - offset);
     }
 
-    fn record(&mut self, index: &mut Index, report: &mut RecoveryReport, found: &Found, record: &ScannedRecord) {
+    fn record(&mut self, index: &mut Index, report: &mut RecoveryReport, found: &UsedSegment, record: &ScannedRecord) {
         let header = &record.header;
         self.last = self.last.max(header.lsn);
         if header.lsn <= self.checkpoint {

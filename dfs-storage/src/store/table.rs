@@ -47,12 +47,12 @@ impl Key {
 
 /// An entry as the table keeps it.
 #[derive(Debug)]
-pub(super) enum Stored {
+pub(super) enum StoredEntry {
     Packed(Box<[u8]>),
     Whole(Box<Entry>),
 }
 
-impl From<Entry> for Stored {
+impl From<Entry> for StoredEntry {
     fn from(entry: Entry) -> Self {
         if !is_small(&entry) {
             return Self::Whole(Box::new(entry));
@@ -68,7 +68,7 @@ fn is_small(entry: &Entry) -> bool {
     parts <= PACKED_PARTS_MAX && entry.all_extents().nth(PACKED_PARTS_MAX - parts).is_none()
 }
 
-impl Stored {
+impl StoredEntry {
     pub(super) fn entry(&self) -> Cow<'_, Entry> {
         match self {
             Self::Whole(entry) => Cow::Borrowed(entry),
@@ -112,7 +112,7 @@ fn unpack(packed: &[u8]) -> Vec<u8> {
 /// Maps chunks to their entries, in the order of chain and id. A chunk is in one chain.
 #[derive(Default)]
 pub(super) struct Table {
-    chunks: BTreeMap<Key, Stored>,
+    chunks: BTreeMap<Key, StoredEntry>,
     /// A hash and the chain of each chunk. `chunks` decides between those with the same hash.
     chains: HashTable<(u32, ChainId)>,
     hasher: RandomState,
@@ -128,14 +128,14 @@ impl Table {
         self.hasher.hash_one(chunk) as u32
     }
 
-    pub(super) fn find(&self, chunk: ChunkId) -> Option<(ChainId, &Stored)> {
+    pub(super) fn find(&self, chunk: ChunkId) -> Option<(ChainId, &StoredEntry)> {
         let hash = self.hash(chunk);
         let mut candidates = self.chains.iter_hash(widen(hash)).filter(|known| known.0 == hash);
         candidates.find_map(|&(_, chain)| Some((chain, self.chunks.get(&Key::new(chain, chunk))?)))
     }
 
     /// Adds a chunk that is not in the table.
-    pub(super) fn insert(&mut self, chain: ChainId, chunk: ChunkId, stored: Stored) {
+    pub(super) fn insert(&mut self, chain: ChainId, chunk: ChunkId, stored: StoredEntry) {
         let hash = self.hash(chunk);
         if self.chunks.insert(Key::new(chain, chunk), stored).is_none() {
             self.chains
@@ -143,7 +143,7 @@ impl Table {
         }
     }
 
-    pub(super) fn remove(&mut self, chunk: ChunkId) -> Option<(ChainId, Stored)> {
+    pub(super) fn remove(&mut self, chunk: ChunkId) -> Option<(ChainId, StoredEntry)> {
         let (hash, (chain, _)) = (self.hash(chunk), self.find(chunk)?);
         if let Ok(found) = self.chains.find_entry(widen(hash), |&known| known == (hash, chain)) {
             found.remove();
@@ -159,7 +159,7 @@ impl Table {
         change: impl FnOnce(&mut Entry) -> T,
     ) -> Option<T> {
         let stored = self.chunks.get_mut(&Key::new(chain, chunk))?;
-        if let Stored::Whole(entry) = stored {
+        if let StoredEntry::Whole(entry) = stored {
             return Some(change(entry));
         }
         let mut entry = stored.entry().into_owned();
@@ -172,7 +172,10 @@ impl Table {
         self.chunks.len()
     }
 
-    pub(super) fn from(&self, from: Bound<(ChainId, ChunkId)>) -> impl Iterator<Item = (ChainId, ChunkId, &Stored)> {
+    pub(super) fn from(
+        &self,
+        from: Bound<(ChainId, ChunkId)>,
+    ) -> impl Iterator<Item = (ChainId, ChunkId, &StoredEntry)> {
         let from = from.map(|(chain, chunk)| Key::new(chain, chunk));
         self.chunks.range((from, Bound::Unbounded)).map(|(key, stored)| {
             let (chain, chunk) = key.parts();

@@ -21,14 +21,13 @@ directory=$1 release=$2 namespace=$3 storage_nodes=${4:-}
 [[ $namespace =~ ^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$ ]] || fail "$namespace is no name of a namespace"
 [ $# = 3 ] || [[ $storage_nodes =~ ^([3-9]|[1-9][0-9]{1,2})$ ]] || fail "STORAGE_NODES must be a number from 3 to 999"
 
-# `dfs init` wants names that resolve, and those of pods do not yet. No certificate has an address,
-# so it gets loopback addresses, which are replaced afterwards.
 create_cluster() {
     local n servers=()
-    for n in 1 2 3; do servers+=(--meta "$n=127.0.0.$n:7100" --keys "$n=127.0.0.$n:7300"); done
-    quietly dfs init "$directory" "${servers[@]}"
-    sed -i -E -e "s/127\.0\.0\.(.):7100/$release-meta-\1.$release-meta.$namespace.svc:7100/" \
-        -e "s/127\.0\.0\.(.):7300/$release-keys-\1.$release-keys.$namespace.svc:7300/" "$directory/cluster.toml"
+    for n in 1 2 3; do
+        servers+=(--meta "$n=$release-meta-$n.$release-meta.$namespace.svc:7100")
+        servers+=(--keys "$n=$release-keys-$n.$release-keys.$namespace.svc:7300")
+    done
+    quietly dfs init "$directory" --no-lookup "${servers[@]}"
     # Each new pod of a client starts from the certificate in the Secret, which nothing renews.
     quietly dfs credentials renew "$directory" client-1 admin-1 --for 3650d
     echo "$directory has the keys of a new cluster. Keep it safe: it gives access to everything." >&2

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use dfs_common::wire::meta::{HEARTBEAT_MS, HeartbeatAnswer, Signs};
-use dfs_storage::driver::{Beat, Observed};
+use dfs_storage::driver::{Beat, NodeReadings};
 
 use crate::event::{Event, ProcessEvent};
 use crate::network::GROUP;
@@ -31,7 +31,7 @@ impl World {
     }
 
     pub(crate) fn send_beat(&mut self, at: usize) {
-        let observed = Observed {
+        let observed = NodeReadings {
             address: ([127, 0, 0, 1], 7_000 + at as u16).into(),
             configured: BTreeMap::new(),
             signs: Signs::default(),

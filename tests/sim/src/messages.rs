@@ -7,7 +7,7 @@ use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::{ChainId, ChunkId, SessionId, StorageId};
 use dfs_replica::Then;
 use dfs_storage::driver::ChunkCopy;
-use dfs_storage::reading::Fetched;
+use dfs_storage::reading::FetchedBlocks;
 
 /// A request in flight.
 #[derive(Debug)]
@@ -77,7 +77,7 @@ pub(crate) struct Waiting {
     pub(crate) from: usize,
     pub(crate) sent: Rc<Sent>,
     /// The blocks of a read that the member has admitted, and now has to confirm.
-    pub(crate) fetched: Option<Fetched>,
+    pub(crate) fetched: Option<FetchedBlocks>,
 }
 
 pub(crate) const fn at_of(node: StorageId) -> usize {

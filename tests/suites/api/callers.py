@@ -2,6 +2,8 @@
 
 import json
 import os
+import socket
+import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -23,7 +25,8 @@ for name, action in [("olga", "volume"), ("olga", "mkdir"), ("una", "set-access"
     assert any(it["by"] == f"user:{name}" and action in it["action"] for it in records), action
 
 # The console serves the same routes.
-console, port = serve("console")
+metrics = f"127.0.0.1:{free_port()}"
+console, port = serve("console", "--metrics", metrics)
 ADMIN.result("user/passphrase", name="olga", passphrase=PASSPHRASE)
 assert code(Caller(port=port).call("login", user="olga", passphrase="a wrong passphrase")) == "unauthenticated"
 logged_in = Caller(Caller(port=port).result("login", user="olga", passphrase=PASSPHRASE)["token"], port=port)
@@ -31,7 +34,17 @@ logged_in.result("volume/create", path="/by-console")
 for server in (SERVER, console):
     assert not any(it.read_text() for it in Path(f"/proc/{server.pid}/task").glob("*/children"))
 
+page = urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{metrics}/metrics").read().decode()
+assert 'dfs_api_operation_duration_seconds_count{operation="change"} 1' in page, page
+
+# Silent connections make way for callers.
+silent = [socket.create_connection(("127.0.0.1", port), timeout=10) for _ in range(600)]
+assert logged_in.result("chain/list") and silent[0].recv(1) == b""
+del silent
+
 with ThreadPoolExecutor(6) as pool:
+    codes = list(pool.map(lambda _: code(olga.call("volume/create", path="/raced")), range(6)))
+    assert (codes.count(None), codes.count("exists")) == (1, 5), codes
     keys = list(pool.map(lambda _: olga.result("s3/key/add", key="order", user="una"), range(6)))
 assert keys == keys[:1] * 6 and len(ask("s3 key list")) == 1
 assert code(olga.call("s3/key/add", key="order", user="olga")) == "key_reused"
@@ -56,6 +69,16 @@ assert code(olga.call("volume/remove", path="/by-console")) == "not_empty"
 job = olga.call("volume/remove", path="/by-console", with_files=True)
 assert (job["state"], job["progress"]["done"]) == ("done", 3) and not os.path.exists(f"{MOUNT}/by-console"), job
 assert code(una.send("GET", f"jobs/{job['id']}")) == "not_found"
+
+repository = {"url": f"{REPOSITORIES}/una", "passphrase": PASSPHRASE}
+assert code(olga.call("backup/check", **repository)) == "not_found"
+olga.result("backup/init", **repository)
+for _ in range(2):
+    olga.result("backup/create", path="/home/una", to=repository["url"], passphrase=PASSPHRASE)
+assert olga.result("backup/prune", keep="last=1", **repository)["kept"] == 1
+assert olga.result("backup/check", **repository)["damage"] == []
+olga.result("backup/restore", target=f"{LOCAL}/restored", **repository)
+assert Path(f"{MOUNT}{LOCAL}/restored/object").read_text() == "12345" and not os.path.exists(f"{LOCAL}/restored")
 
 # No caller reaches this machine's files or mounts.
 for url in (f"{LOCAL}/elsewhere", f"{REPOSITORIES}/../elsewhere", f"{REPOSITORIES}-2"):

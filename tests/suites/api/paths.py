@@ -44,15 +44,27 @@ for base, name in [("dfs:", "one"), (MOUNT, "other")]:
 os.symlink("v", f"{MOUNT}/a/link")
 for line in ("snapshot create dfs:/a/typo", "snapshot create dfs:/a/link", "volume set dfs:/a/link --bytes 1"):
     dfs(line, codes=(1, 2))
-for line in ("volume create dfs:/a/../b", "volume create dfs:/b/c --owner nobody", "import repository dfs:/b"):
+for line in ("volume create dfs:/a/../b", "volume create dfs:/b/c --owner nobody", "import repository dfs:/a/link/b"):
     dfs(line, codes=(1, 2))
 dfs("snapshot create dfs:", codes=(2,))
 assert not os.path.exists("dfs:") and os.listdir(MOUNT) == ["a"]
 
+# These verbs mount the cluster for themselves, and leave nothing behind.
+os.environ["TMPDIR"] = f"{LOCAL}/temporary"
+os.mkdir("temporary")
+assert ask("import repository dfs:/a/imported")["verified"]
+assert ask("import dfs:/a/v/d dfs:/a/again")["entries"] == 3
+assert ask("clone dfs:/a/v/d/f dfs:/a/v")["path"] == "dfs:/a/v/f"
+dfs("clone dfs:/a/v/d/f dfs:/a/v/missing/", codes=(1,))
+dfs("txn run dfs:/a/v -- mv f moved")
+dfs("txn run dfs:/a/v -- rm moved missing", codes=(1,))
+assert Path(f"{MOUNT}/a/v/moved").read_bytes() == Path(f"{MOUNT}/a/again/f").read_bytes()
+assert not os.listdir("temporary") and len(ask("session list")) == 1
+
 # Deeper than a path can be long, and wider than a page.
 dfs("volume create dfs:/deep")
 os.chdir(f"{MOUNT}/deep")
-for _ in range(300):
+for _ in range(1100):
     os.mkdir("d" * 30)
     os.chdir("d" * 30)
 for number in range(600):

@@ -38,6 +38,8 @@ USUAL |= {"id": "1" * 32, "access_key": "1" * 32, "token": "none", "node": "9=12
 SUBJECTS = {"machine": {"names": [MACHINE], "name": "meta-2"}, "node": {"names": ["storage-4"], "name": "storage-4"}}
 SUBJECTS |= {"host": {"name": "pc"}, "service": {"name": "robot"}, "cert": {"name": "client-9"}}
 SUBJECTS |= {subject: {"path": "/v/file"} for subject in ("acl", "lock", "where", "verify")}
+SUBJECTS |= {"chain": {"id": 1}, "conflicts": {"id": 1, "keep": "both"}, "compliance": {"since": "1h"}}
+SUBJECTS |= {"backup": {"target": "/restored"}}
 MORE = {
     "host/add": {"uids": ["1000-1999:201000"]},
     "keys/rotate": {"volume": "/v"},
@@ -78,6 +80,9 @@ for route, methods in sorted(ROUTES.items(), key=lambda it: it[0].endswith(("rem
             fields["as"] = "una"
         if route in ("policy/set", "trash/empty", "trash/restore") and kind in ("user", "viewer"):
             fields["path"] = f"/{kind}"
+        if route == "removal/start":
+            fields["path"] = f"/v/of-{kind}"
+            os.mkdir(MOUNT + fields["path"])
         answer, tried = CALLERS[kind].call(route, **fields), tried + 1
         is_refused = code(answer) == "forbidden"
         if is_refused == (kind in admitted) or code(answer) in ("internal", "unavailable", "unauthenticated"):

@@ -15,8 +15,8 @@ OPTIONS = "--listen 127.0.0.1:0 --tls-cert chain --tls-key key --operators ops -
 REPOSITORIES, PASSPHRASE = f"{LOCAL}/repositories", "a long passphrase"
 
 
-def serve(verb):
-    child = start(DFS, verb, *OPTIONS.split(), "--repositories", REPOSITORIES, stdout=subprocess.PIPE)
+def serve(verb, *more):
+    child = start(DFS, verb, *OPTIONS.split(), *more, "--repositories", REPOSITORIES, stdout=subprocess.PIPE)
     return child, urllib.parse.urlparse(child.stdout.readline().split()[-1]).port
 
 

@@ -20,6 +20,16 @@ fn verbs_take_paths_in_the_cluster() {
 }
 
 #[test]
+fn the_cluster_removes_a_tree_by_itself() {
+    script(&DevCluster::up(), "../api/removals");
+}
+
+#[test]
+fn a_byzantine_group_removes_a_tree_too() {
+    script(&DevCluster::up_with(&["--byzantine"]), "../api/removals");
+}
+
+#[test]
 #[ignore = "long: cargo xtask long api"]
 fn a_generated_client_works_and_schemathesis_finds_nothing() {
     script(&DevCluster::up_with(&["--storage", "4"]), "../api/tools");

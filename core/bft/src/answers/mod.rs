@@ -109,6 +109,10 @@ pub fn agree(one: &MetaResponse, other: &MetaResponse) -> bool {
             .iter()
             .map(|it| (it.session, &it.label))
             .eq(b.iter().map(|it| (it.session, &it.label))),
+        (R::Removals(a), R::Removals(b)) => a
+            .iter()
+            .map(|it| (it.root, &it.path, &it.state))
+            .eq(b.iter().map(|it| (it.root, &it.path, &it.state))),
         (R::Feeds(a), R::Feeds(b)) => a
             .feeds
             .iter()

@@ -4,7 +4,7 @@ use dfs_common::wire::namespace::{FileKind, SetAttributes, SetTime, WriteCommit}
 use dfs_common::{BlockIndex, ChainId, ChainTableId, ChunkIndex, ChunkVersion, Hold, InodeId, LastCuts, Level, Policy};
 
 use super::*;
-use crate::acknowledged::{Written, WrittenRun};
+use crate::acknowledged::{AcknowledgedRun, WrittenRun};
 use crate::arrival::Arrival;
 use crate::budget::Budget;
 use crate::dirty::{FLUSH_AGE_MS, Slab};
@@ -52,7 +52,7 @@ fn arrival(inner: &mut FileCore, end: u64) -> Arrival {
     inner
         .unsynced
         .acknowledged(ChainId(1), number, (version.epoch, Level::Quorum));
-    let written = Written {
+    let written = AcknowledgedRun {
         run: WrittenRun {
             chunk: ChunkIndex(0),
             first: BlockIndex((end / 4096) as u32),

@@ -25,7 +25,7 @@ pub(super) enum Order {
     Inode,
 }
 
-/// Places of entries in `Listed::names`.
+/// Places of entries in `ListedNames::names`.
 #[derive(Clone, Copy, Debug)]
 struct Way {
     /// The entry that the program visited last.
@@ -35,7 +35,7 @@ struct Way {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Listed {
+pub(super) struct ListedNames {
     names: IndexMap<ValidName, (InodeId, FileKind)>,
     /// Places in `names`.
     by_inode: BTreeMap<InodeId, usize>,
@@ -46,7 +46,7 @@ pub(super) struct Listed {
     halvings: u32,
 }
 
-impl Listed {
+impl ListedNames {
     pub(super) fn len(&self) -> usize {
         self.names.len()
     }
@@ -162,7 +162,7 @@ mod tests {
 
     #[test]
     fn a_file_that_is_replaced_all_the_time_takes_no_more_room() {
-        let mut listed = Listed::default();
+        let mut listed = ListedNames::default();
         for round in 1..4 {
             listed.add(&ValidName::new("f").unwrap(), InodeId(round), FileKind::Regular);
         }

@@ -3,7 +3,7 @@
 
 use dfs_common::InodeId;
 
-use super::listed::{Listed, Order, SKIPPED};
+use super::listed::{ListedNames, Order, SKIPPED};
 
 /// Files in a row that establish an order. Two are in some order too often by chance.
 const IN_ORDER_MIN: usize = 3;
@@ -24,7 +24,7 @@ pub(super) struct Scan {
 
 impl Scan {
     /// See [`super::Prefetcher::read_after`].
-    pub(super) fn read(&mut self, (directory, listed): (InodeId, &Listed), file: InodeId) -> Vec<InodeId> {
+    pub(super) fn read(&mut self, (directory, listed): (InodeId, &ListedNames), file: InodeId) -> Vec<InodeId> {
         match self.last.replace((directory, file)) {
             Some((_, before)) if before == file => return Vec::new(),
             Some((same, before)) if same == directory => {
@@ -73,7 +73,7 @@ mod tests {
 
     /// How many of these reads were foreseen, and how many files were fetched.
     fn foreseen(reads: impl Iterator<Item = u64>) -> (usize, usize) {
-        let mut listed = Listed::default();
+        let mut listed = ListedNames::default();
         for number in listing() {
             listed.add(
                 &ValidName::new(format!("f{number}")).unwrap(),

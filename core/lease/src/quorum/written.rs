@@ -41,14 +41,14 @@ struct File {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Written {
+pub(super) struct WriteGrants {
     files: BTreeMap<InodeId, File>,
     last: GrantNumber,
     recalls: Vec<WriteRecall>,
     returns: [Vec<(InodeId, GrantNumber)>; MEMBERS],
 }
 
-impl Written {
+impl WriteGrants {
     pub(super) fn emptied(&self) -> Self {
         Self {
             last: self.last,

@@ -41,7 +41,7 @@ impl Restriction {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Awaited {
+pub(super) struct PendingRecall {
     pub(super) since_ms: u64,
     pub(super) sent_ms: Option<u64>,
 }
@@ -65,7 +65,7 @@ pub(super) struct Holds {
     pub(super) asked: Option<HoldEpoch>,
     /// Since when it is not renewed any more.
     pub(super) recalled: Option<(u64, Progress)>,
-    pub(super) awaited: BTreeMap<InodeId, Awaited>,
+    pub(super) awaited: BTreeMap<InodeId, PendingRecall>,
     /// For a user: the directories above its holds, and those whose access lists govern them.
     pub(super) dependencies: BTreeSet<InodeId>,
     /// By how many levels the user has moved directories down.

@@ -14,7 +14,7 @@ use dfs_common::{InodeId, SessionId};
 pub(super) const SESSION_LEASES_MAX: usize = 1 << 17;
 
 /// One session in this term.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Holder {
     pub(super) run: u64,
     /// The session uses this run: it has dropped everything from before.
@@ -63,16 +63,7 @@ impl Holder {
     pub(super) fn new(session: SessionId) -> Self {
         Self {
             run: first_run(session),
-            joined: false,
-            is_full: false,
-            answered_ms: 0,
-            leases: 0,
-            recalls: 0,
-            open: VecDeque::new(),
-            kept: false,
-            last_grant: GrantOrder::default(),
-            silent: None,
-            answers: BTreeMap::new(),
+            ..Self::default()
         }
     }
 

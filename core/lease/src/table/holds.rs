@@ -11,9 +11,9 @@ use dfs_common::planted::{self, Bug};
 use dfs_common::wire::lease::{HoldRecall, LEASE_OVER_MS};
 use dfs_common::{Hold, HoldEpoch, InodeId, SessionId};
 
-use super::epoch::{Awaited, HoldWait, Holds, Progress, Restriction, Trust};
+use super::epoch::{HoldWait, Holds, PendingRecall, Progress, Restriction, Trust};
 use super::holder::RecallKind;
-use super::leased::{Lease, Leased};
+use super::leased::{InodeLeases, Lease};
 use super::{Access, LeaseTable};
 
 /// A session that takes longer to return an inode loses all its holds.
@@ -120,11 +120,11 @@ impl LeaseTable {
         let Some(holds) = self.epoch_mut(hold) else {
             return HoldWait::Wait { longest_ms: 1 };
         };
-        let is_awaited = |it: &Awaited| now_ms < it.sent_ms.unwrap_or(it.since_ms) + ABANDONED_MS;
+        let is_awaited = |it: &PendingRecall| now_ms < it.sent_ms.unwrap_or(it.since_ms) + ABANDONED_MS;
         holds.awaited.retain(|_, it| is_awaited(it));
         let (mut since_ms, mut due) = (now_ms, Vec::new());
         for &inode in inodes {
-            let awaited = holds.awaited.entry(inode).or_insert(Awaited {
+            let awaited = holds.awaited.entry(inode).or_insert(PendingRecall {
                 since_ms: now_ms,
                 sent_ms: None,
             });
@@ -154,7 +154,7 @@ impl LeaseTable {
             return;
         };
         // A change that is under way would not recall the new lease.
-        let is_busy = self.inodes.get(&inode).is_some_and(Leased::is_changing);
+        let is_busy = self.inodes.get(&inode).is_some_and(InodeLeases::is_changing);
         let keeps_cache = access == Access::Read && !is_busy && self.inodes.len() < super::INODES_MAX;
         if keeps_cache {
             let leases = &mut self.inodes.entry(inode).or_default().leases;

@@ -6,7 +6,7 @@ use dfs_common::wire::lease::GrantNumber;
 use crate::access::Access;
 
 #[derive(Debug, Default)]
-pub(super) struct Leased {
+pub(super) struct InodeLeases {
     pub(super) leases: Vec<Lease>,
     pub(super) writer: Option<Writer>,
     /// Claims under way, by their access.
@@ -33,20 +33,20 @@ pub(super) struct Writer {
     pub(super) session: SessionId,
     pub(super) run: u64,
     pub(super) grant: GrantNumber,
-    pub(super) recall: Recalled,
+    pub(super) recall: RecallState,
     /// When it was recalled first, or was last found to be overdue.
     pub(super) since_ms: Option<u64>,
 }
 
 /// Whether a write lease has been recalled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Recalled {
+pub(super) enum RecallState {
     No,
     /// The answer may be lost, so it is recalled again after this time.
     Until(u64),
 }
 
-impl Leased {
+impl InodeLeases {
     pub(super) fn is_idle(&self, now_ms: u64) -> bool {
         let is_quiet = self.cooling_until_ms.max(self.unfenced_until_ms) <= now_ms;
         self.leases.is_empty() && self.writer.is_none() && self.reads == 0 && !self.is_changing() && is_quiet
@@ -73,7 +73,7 @@ impl Leased {
     }
 }
 
-impl Recalled {
+impl RecallState {
     pub(super) const fn is_due(self, now_ms: u64) -> bool {
         match self {
             Self::No => true,

@@ -10,7 +10,7 @@ use dfs_common::{InodeId, SessionId};
 
 use crate::grant::{KEPT, ToWrite};
 
-use super::{Access, Claim, INODES_MAX, LeaseTable, ON_THEIR_WAY_MS, Recalled, Trust, Writer};
+use super::{Access, Claim, INODES_MAX, LeaseTable, ON_THEIR_WAY_MS, RecallState, Trust, Writer};
 
 impl LeaseTable {
     /// The inodes to which other sessions may have buffered writes.
@@ -97,7 +97,7 @@ impl LeaseTable {
             session: claim.by,
             run: holder.run,
             grant: self.last_grant,
-            recall: Recalled::No,
+            recall: RecallState::No,
             since_ms: None,
         };
         let mut after_silence = false;
@@ -211,7 +211,7 @@ impl LeaseTable {
             session: question.session,
             run: holder.run,
             grant: KEPT,
-            recall: Recalled::No,
+            recall: RecallState::No,
             since_ms: None,
         };
         for &inode in &question.writing {

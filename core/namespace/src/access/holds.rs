@@ -4,11 +4,11 @@ use dfs_common::wire::hold::ListGrant;
 use dfs_common::{InodeId, Permissions};
 
 use super::Checker;
-use super::view::{Stored, View};
+use super::view::{StoredView, View};
 use crate::obstacle::OpResult;
 use crate::store::Rows;
 
-impl<R: Rows + ?Sized> Checker<'_, Stored<'_, R>> {
+impl<R: Rows + ?Sized> Checker<'_, StoredView<'_, R>> {
     /// Checks that the user may list the directory and change its names. Returns those of the files
     /// that are the user's own, under the same access list.
     pub(crate) fn holdable(&self, directory: InodeId, files: &[InodeId]) -> OpResult<Vec<InodeId>> {

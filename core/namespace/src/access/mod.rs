@@ -25,7 +25,7 @@ use dfs_common::{ErrorCode, InodeId, Permissions, Rights, SessionId, User};
 
 use self::view::View;
 use refusal::{Lack, Refusal};
-pub(crate) use view::{Stored, governing};
+pub(crate) use view::{StoredView, governing};
 
 pub(crate) use self::depth::DEPTH_MAX;
 use crate::acl::{ACCESS, Acl, CAPABILITY};
@@ -61,9 +61,9 @@ impl<V> fmt::Debug for Checker<'_, V> {
     }
 }
 
-impl<'a, R: Rows + ?Sized> Checker<'a, Stored<'a, R>> {
+impl<'a, R: Rows + ?Sized> Checker<'a, StoredView<'a, R>> {
     pub(crate) const fn new(rows: &'a R, hasher: &'a dyn NameHash, session: SessionId, actor: &'a Actor) -> Self {
-        Self::over(Stored { rows, hasher, session }, actor)
+        Self::over(StoredView { rows, hasher, session }, actor)
     }
 }
 

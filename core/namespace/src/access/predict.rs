@@ -24,7 +24,7 @@ pub trait HeldInodes {
     fn find(&self, parent: InodeId, name: &ValidName) -> Result<Option<InodeId>, ErrorCode>;
 }
 
-struct Held<'a>(&'a dyn HeldInodes);
+struct HeldView<'a>(&'a dyn HeldInodes);
 
 /// The parts of a row that the rules read.
 fn outline(attributes: &Attributes, list: ListGrant) -> InodeRow {
@@ -71,7 +71,7 @@ fn outline(attributes: &Attributes, list: ListGrant) -> InodeRow {
     }
 }
 
-impl View for Held<'_> {
+impl View for HeldView<'_> {
     fn inode(&self, inode: InodeId) -> OpResult<InodeRow> {
         Ok(self.row(inode)?.ok_or(ErrorCode::HoldLost)?)
     }
@@ -107,7 +107,7 @@ pub fn predict_permission(held: &dyn HeldInodes, actor: &Actor, op: &NamespaceOp
     // Whether a token reaches a file with several names depends on where all of them are.
     let may_leave_scope = actor.scope.is_some() && matches!(op, NamespaceOp::Link { .. });
     (!may_leave_scope || planted::is(Bug::TokenLinksAlone))
-        && Checker::over(Held(held), actor).check_reachable(op).is_ok()
+        && Checker::over(HeldView(held), actor).check_reachable(op).is_ok()
 }
 
 struct One<'a>(&'a Attributes, ListGrant);
@@ -125,6 +125,6 @@ impl HeldInodes for One<'_> {
 /// The [`Attributes::rights`] that the group will show for a held inode.
 pub fn predict_rights(actor: &Actor, attributes: &Attributes, list: ListGrant) -> Rights {
     let one = One(attributes, list);
-    let rights = Checker::over(Held(&one), actor).rights(attributes.inode, &outline(attributes, list));
+    let rights = Checker::over(HeldView(&one), actor).rights(attributes.inode, &outline(attributes, list));
     rights.unwrap_or_default()
 }

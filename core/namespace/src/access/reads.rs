@@ -4,13 +4,13 @@ use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceRead};
 use dfs_common::{ErrorCode, Permissions};
 
 use super::Checker;
-use super::view::Stored;
+use super::view::StoredView;
 use crate::acl::is_acl;
 use crate::obstacle::OpResult;
 use crate::read;
 use crate::store::Rows;
 
-impl<R: Rows + ?Sized> Checker<'_, Stored<'_, R>> {
+impl<R: Rows + ?Sized> Checker<'_, StoredView<'_, R>> {
     /// Checks a question, answers it, and leaves out what the user may not know.
     pub(crate) fn read(&self, read: &NamespaceRead) -> OpResult<NamespaceAnswer> {
         self.check_read(read)?;

@@ -1,6 +1,6 @@
 //! Why a user may not do something.
 
-use dfs_common::{ErrorCode, InodeId, Permissions, PrincipalName, Reason};
+use dfs_common::{InodeId, Permissions, PrincipalName};
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Refusal<'a> {
@@ -61,12 +61,8 @@ pub(super) enum Rule<'a> {
     ForHosts,
 }
 
-impl Reason for Refusal<'_> {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::Denied { .. } => ErrorCode::AccessDenied,
-            Self::NotPermitted { .. } => ErrorCode::NotPermitted,
-            Self::TokenForFile(_) => ErrorCode::NotDirectory,
-        }
-    }
-}
+dfs_common::error_code!(Refusal<'_> {
+    Denied => AccessDenied,
+    NotPermitted => NotPermitted,
+    TokenForFile => NotDirectory,
+});

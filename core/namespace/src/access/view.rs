@@ -38,13 +38,13 @@ pub(crate) trait View {
 }
 
 /// Rows of one version, for one session.
-pub(crate) struct Stored<'a, R: Rows + ?Sized> {
+pub(crate) struct StoredView<'a, R: Rows + ?Sized> {
     pub(super) rows: &'a R,
     pub(super) hasher: &'a dyn NameHash,
     pub(super) session: SessionId,
 }
 
-impl<R: Rows + ?Sized> View for Stored<'_, R> {
+impl<R: Rows + ?Sized> View for StoredView<'_, R> {
     fn inode(&self, inode: InodeId) -> OpResult<InodeRow> {
         need_inode(self.rows, self.session, inode)
     }

@@ -31,13 +31,13 @@ use crate::volumes::{self, Cause};
 pub(crate) type Effect = (NamespaceOp, NamespaceChange);
 
 #[derive(Debug)]
-pub(crate) struct Committed {
+pub(crate) struct CommitOutcome {
     pub(crate) effects: Vec<Effect>,
     /// Inodes that existed before, and that mounts must forget.
     pub(crate) changed: BTreeSet<InodeId>,
 }
 
-impl Committed {
+impl CommitOutcome {
     pub(crate) fn check_claimed(&self, atomic: &Atomic) -> OpResult<()> {
         let is_claimed = |inode| atomic.claimed.binary_search(inode).is_ok();
         Ok(self
@@ -56,7 +56,7 @@ pub(crate) fn apply<S: Rows + ?Sized>(
     hasher: &dyn NameHash,
     context: Context<'_>,
     atomic: &Atomic,
-) -> OpResult<Committed> {
+) -> OpResult<CommitOutcome> {
     if atomic.steps.len() > STEPS_MAX || atomic.guards.len() > GUARDS_MAX {
         return Err(Refusal::TooLarge.into());
     }
@@ -95,7 +95,7 @@ pub(crate) fn apply<S: Rows + ?Sized>(
         return Err(Refusal::Volumes.into());
     }
     volumes::account(rows, counters, Cause::Transaction)?;
-    Ok(Committed { effects, changed })
+    Ok(CommitOutcome { effects, changed })
 }
 
 /// The inode, which no session may hold.

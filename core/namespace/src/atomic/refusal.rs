@@ -1,7 +1,7 @@
 //! Why a transaction is not committed.
 
 use dfs_common::wire::transaction::{GUARDS_MAX, STEPS_MAX};
-use dfs_common::{ErrorCode, InodeId, Reason, ValidName};
+use dfs_common::{InodeId, ValidName};
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Refusal<'a> {
@@ -25,17 +25,13 @@ pub(super) enum Refusal<'a> {
     Unclaimed,
 }
 
-impl Reason for Refusal<'_> {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::Changed(_) | Self::Renamed(..) => ErrorCode::ConditionFailed,
-            Self::TooLarge => ErrorCode::ArgumentTooBig,
-            Self::Volumes => ErrorCode::OtherVolume,
-            Self::SeveralNames => ErrorCode::TooManyLinks,
-            Self::NotRegular => ErrorCode::Exists,
-            Self::NotStaged(_) => ErrorCode::NotPermitted,
-            Self::MovesDirectory => ErrorCode::NotSupported,
-            Self::Unclaimed => ErrorCode::Overloaded,
-        }
-    }
-}
+dfs_common::error_code!(Refusal<'_> {
+    Changed | Renamed => ConditionFailed,
+    TooLarge => ArgumentTooBig,
+    Volumes => OtherVolume,
+    SeveralNames => TooManyLinks,
+    NotRegular => Exists,
+    NotStaged => NotPermitted,
+    MovesDirectory => NotSupported,
+    Unclaimed => Overloaded,
+});

@@ -8,7 +8,7 @@ use dfs_common::{ErrorCode, InodeId, Place, ValidName};
 
 use super::refusal::Refusal;
 use super::{Effect, unheld};
-use crate::access::{Checker, Stored};
+use crate::access::{Checker, StoredView};
 use crate::audit::is_denial;
 use crate::obstacle::{OpError, OpResult};
 use crate::rows::{Body, InodeRow};
@@ -22,7 +22,7 @@ const LEVELS_MAX: usize = 250_000;
 /// Each user's unfinished S3 uploads are in a directory of the bucket whose name begins like this.
 pub const UPLOADS: &str = ".dfs-uploads-";
 
-type Found = Option<(InodeId, InodeRow)>;
+type PathTarget = Option<(InodeId, InodeRow)>;
 
 pub(super) struct Commit<'t, 's, S: Rows + ?Sized> {
     pub(super) tx: Transaction<'t, 's, S>,
@@ -54,7 +54,7 @@ impl<'t, 's, S: Rows + ?Sized> Commit<'t, 's, S> {
     /// Does nothing for a host.
     pub(super) fn check(
         &mut self,
-        check: impl FnOnce(&Checker<'_, Stored<'_, Overlay<'s, S>>>) -> OpResult<()>,
+        check: impl FnOnce(&Checker<'_, StoredView<'_, Overlay<'s, S>>>) -> OpResult<()>,
     ) -> OpResult<()> {
         self.levels += 1;
         if let Some(user) = self.tx.context.user {
@@ -85,7 +85,7 @@ impl<'t, 's, S: Rows + ?Sized> Commit<'t, 's, S> {
     }
 
     /// The last name of a path, and what is there.
-    fn place<'p>(&mut self, path: &'p [ValidName]) -> OpResult<(Place<'p>, Found)> {
+    fn place<'p>(&mut self, path: &'p [ValidName]) -> OpResult<(Place<'p>, PathTarget)> {
         let (name, above) = path.split_last().ok_or(ErrorCode::InvalidArgument)?;
         let place = (self.walk(above)?, name);
         let found = match self.look_up(place)? {

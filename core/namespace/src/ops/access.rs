@@ -40,11 +40,7 @@ pub(crate) fn set<S: Rows + ?Sized>(
         SetAccess::Adopt { .. } => (row.guard, None),
     };
     if guard == row.guard && (list.is_none() || list == known) {
-        return Ok(NamespaceChange::Entry {
-            attributes: row.attributes(inode),
-            created: false,
-            held: false,
-        });
+        return Ok(row.existing_entry(inode));
     }
     if let Some(list) = list {
         tx.rows.put(keys::access(inode), list);
@@ -55,10 +51,5 @@ pub(crate) fn set<S: Rows + ?Sized>(
     row.guard = guard;
     row.touch_ctime(tx.now());
     tx.restricts(&row);
-    let attributes = tx.put_and_show(inode, &row)?;
-    Ok(NamespaceChange::Entry {
-        attributes,
-        created: false,
-        held: false,
-    })
+    tx.put_changed(inode, &row)
 }

@@ -52,12 +52,7 @@ pub(crate) fn set_attributes<S: Rows + ?Sized>(
     if restricts(before, (row.mode, row.uid, row.gid)) {
         tx.restricts(&row);
     }
-    let attributes = tx.put_and_show(inode, &row)?;
-    Ok(NamespaceChange::Entry {
-        attributes,
-        created: false,
-        held: false,
-    })
+    tx.put_changed(inode, &row)
 }
 
 pub(crate) fn set_policy<S: Rows + ?Sized>(
@@ -73,10 +68,5 @@ pub(crate) fn set_policy<S: Rows + ?Sized>(
     }
     row.policy = row.policy.with(change);
     row.touch_ctime(tx.now());
-    let attributes = tx.put_and_show(inode, &row)?;
-    Ok(NamespaceChange::Entry {
-        attributes,
-        created: false,
-        held: false,
-    })
+    tx.put_changed(inode, &row)
 }

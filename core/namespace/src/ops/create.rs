@@ -15,7 +15,7 @@ use crate::refusal::Refusal;
 use crate::rows::{Body, Growth, InodeRow};
 use crate::store::Rows;
 use crate::store::keys::Slot;
-use crate::transaction::{Transaction, Unnamed};
+use crate::transaction::{OrphanCause, Transaction};
 
 /// Longest wrapped key that is accepted. Keys of this version have 60 bytes.
 pub(super) const KEY_MAX_BYTES: usize = 256;
@@ -40,11 +40,7 @@ pub(crate) fn find_or_create<S: Rows + ?Sized>(
         return add_regular(tx, (parent, directory), name, mode, key);
     };
     let row = tx.inode(found.entry.inode)?;
-    Ok(NamespaceChange::Entry {
-        attributes: row.attributes(found.entry.inode),
-        created: false,
-        held: false,
-    })
+    Ok(row.existing_entry(found.entry.inode))
 }
 
 /// Creates a file. Fails if the name exists.
@@ -84,14 +80,8 @@ pub(crate) fn create_unnamed<S: Rows + ?Sized>(
     let (inode, mut row) = new_row(tx, (parent, &directory), mode, body)?;
     row.nlink = 0;
     tx.counters.inodes -= 1;
-    tx.put_orphan(inode, &row, Unnamed::NeverNamed)?;
-    let held = row.hold.is_some();
-    let attributes = tx.put_and_show(inode, &row)?;
-    Ok(NamespaceChange::Entry {
-        attributes,
-        created: true,
-        held,
-    })
+    tx.put_orphan(inode, &row, OrphanCause::NeverNamed)?;
+    tx.put_created(inode, &row)
 }
 
 pub(crate) fn mkdir<S: Rows + ?Sized>(
@@ -230,13 +220,7 @@ fn add<S: Rows + ?Sized>(
     tx.count_entries(&mut directory, 1)?;
     tx.put_inode(parent, &directory)?;
     tx.put_entry(parent, slot, (inode, row.kind()), name)?;
-    let held = row.hold.is_some();
-    let attributes = tx.put_and_show(inode, &row)?;
-    Ok(NamespaceChange::Entry {
-        attributes,
-        created: true,
-        held,
-    })
+    tx.put_created(inode, &row)
 }
 
 /// Creates an inode with the number, owner and times that a new inode in this directory gets.

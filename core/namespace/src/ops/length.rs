@@ -62,9 +62,9 @@ pub(crate) fn begin_cut<S: Rows + ?Sized>(
         clear_privileges(tx, inode, &mut row)?;
     }
     row.growth = Growth::Reported;
-    let attributes = tx.put_and_show(inode, &row)?;
+    tx.put_inode(inode, &row)?;
     Ok(NamespaceChange::CutBegun {
-        attributes,
+        attributes: row.attributes(inode),
         before_bytes,
     })
 }
@@ -100,12 +100,7 @@ pub(crate) fn set_length<S: Rows + ?Sized>(
         clear_privileges(tx, inode, &mut row)?;
     }
     row.growth = Growth::Reported;
-    let attributes = tx.put_and_show(inode, &row)?;
-    Ok(NamespaceChange::Entry {
-        attributes,
-        created: false,
-        held: false,
-    })
+    tx.put_changed(inode, &row)
 }
 
 pub(crate) fn commit_write<S: Rows + ?Sized>(
@@ -115,12 +110,7 @@ pub(crate) fn commit_write<S: Rows + ?Sized>(
 ) -> OpResult<NamespaceChange> {
     let mut row = tx.inode(inode)?;
     commit_to(tx, inode, &mut row, commit)?;
-    let attributes = tx.put_and_show(inode, &row)?;
-    Ok(NamespaceChange::Entry {
-        attributes,
-        created: false,
-        held: false,
-    })
+    tx.put_changed(inode, &row)
 }
 
 /// Records written data in the row. Works on an orphan too, since it is still open somewhere.

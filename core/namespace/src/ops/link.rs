@@ -54,12 +54,7 @@ pub(crate) fn link<S: Rows + ?Sized>(
     tx.count_entries(&mut directory, 1)?;
     tx.put_inode(parent, &directory)?;
     tx.put_entry(parent, slot, (inode, row.kind()), name)?;
-    let attributes = tx.put_and_show(inode, &row)?;
-    Ok(NamespaceChange::Entry {
-        attributes,
-        created: false,
-        held: false,
-    })
+    tx.put_changed(inode, &row)
 }
 
 /// Checks that a directory may get another subdirectory, whose `..` is a link to it.

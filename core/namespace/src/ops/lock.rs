@@ -7,7 +7,7 @@
 
 use dfs_common::lock::{MAX_FILE_LOCKS, MAX_LOCKED_FILES};
 use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceChange};
-use dfs_common::{ErrorCode, FileLock, InodeId, LockOwner, LockRange, LockRefusal, LockTable, Reason, SessionId};
+use dfs_common::{FileLock, InodeId, LockOwner, LockRange, LockRefusal, LockTable, SessionId};
 
 use crate::locked::{locked_files, replace, sessions_in};
 use crate::obstacle::{Obstacle, OpError, OpResult};
@@ -34,15 +34,11 @@ enum LockError {
     NotItsLocks { session: SessionId, inode: InodeId },
 }
 
-impl Reason for LockError {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::Locked { .. } => ErrorCode::LockConflict,
-            Self::TooManyLocks(_) | Self::TooManyFiles(_) => ErrorCode::NoLocks,
-            Self::BadLock { .. } | Self::NotItsLocks { .. } => ErrorCode::BadMessage,
-        }
-    }
-}
+dfs_common::error_code!(LockError {
+    Locked => LockConflict,
+    TooManyLocks | TooManyFiles => NoLocks,
+    BadLock | NotItsLocks => BadMessage,
+});
 
 pub(crate) fn lock<S: Rows + ?Sized>(
     tx: &mut Transaction<'_, '_, S>,

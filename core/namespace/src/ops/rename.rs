@@ -14,7 +14,7 @@ use crate::refusal::Refusal;
 use crate::rows::{Body, InodeRow};
 use crate::store::keys::Slot;
 use crate::store::{Rows, StoreError};
-use crate::transaction::{Found, LastName, Transaction};
+use crate::transaction::{LastName, SlotEntry, Transaction};
 use crate::volumes;
 
 /// How many levels a rename of a directory climbs from each of its two places. Without a limit, one
@@ -72,9 +72,9 @@ pub(crate) fn rename<S: Rows + ?Sized>(
 fn move_away<S: Rows + ?Sized>(
     tx: &mut Transaction<'_, '_, S>,
     from: Place<'_>,
-    (source, moved): (Found, InodeRow),
+    (source, moved): (SlotEntry, InodeRow),
     to: Place<'_>,
-    replaced: Option<(Found, InodeRow)>,
+    replaced: Option<(SlotEntry, InodeRow)>,
     mode: RenameMode,
 ) -> OpResult<NamespaceChange> {
     let renamed = move_over(tx, (from.0, source, moved), to, replaced)?;
@@ -87,9 +87,9 @@ fn move_away<S: Rows + ?Sized>(
 /// Moves a name, and replaces the target if there is one.
 fn move_over<S: Rows + ?Sized>(
     tx: &mut Transaction<'_, '_, S>,
-    (parent, source, mut moved): (InodeId, Found, InodeRow),
+    (parent, source, mut moved): (InodeId, SlotEntry, InodeRow),
     (new_parent, new_name): Place<'_>,
-    replaced: Option<(Found, InodeRow)>,
+    replaced: Option<(SlotEntry, InodeRow)>,
 ) -> OpResult<NamespaceChange> {
     let inode = source.entry.inode;
     let moves_directory = moved.is_directory();
@@ -132,8 +132,8 @@ fn move_over<S: Rows + ?Sized>(
 /// Exchanges two names.
 fn exchange<S: Rows + ?Sized>(
     tx: &mut Transaction<'_, '_, S>,
-    (from, source, mut one): (Place<'_>, Found, InodeRow),
-    (to, target, mut other): (Place<'_>, Found, InodeRow),
+    (from, source, mut one): (Place<'_>, SlotEntry, InodeRow),
+    (to, target, mut other): (Place<'_>, SlotEntry, InodeRow),
 ) -> OpResult<NamespaceChange> {
     let (goes, comes) = (u32::from(one.is_directory()), u32::from(other.is_directory()));
     if from.0 != to.0 && goes > comes {

@@ -52,9 +52,5 @@ pub(crate) fn replace<S: Rows + ?Sized>(
         }
         link::link(tx, inode, to.0, to.1)?;
     }
-    Ok(NamespaceChange::Entry {
-        attributes: tx.inode(inode)?.attributes(inode),
-        created: false,
-        held: false,
-    })
+    Ok(tx.inode(inode)?.existing_entry(inode))
 }

@@ -73,10 +73,5 @@ pub(crate) fn share<S: Rows + ?Sized>(
         clear_privileges(tx, inode, &mut row)?;
     }
     row.growth = Growth::Reported;
-    let attributes = tx.put_and_show(inode, &row)?;
-    Ok(NamespaceChange::Entry {
-        attributes,
-        created: false,
-        held: false,
-    })
+    tx.put_changed(inode, &row)
 }

@@ -95,12 +95,7 @@ pub(crate) fn restore<S: Rows + ?Sized>(
     tx.count_entries(&mut directory, 1)?;
     tx.put_inode(parent, &directory)?;
     tx.put_entry(parent, slot, (inode, row.kind()), name)?;
-    let attributes = tx.put_and_show(inode, &row)?;
-    Ok(NamespaceChange::Entry {
-        attributes,
-        created: false,
-        held: false,
-    })
+    tx.put_changed(inode, &row)
 }
 
 /// Gives the new inode a copy of the old one's own access list, which may be removed with the old

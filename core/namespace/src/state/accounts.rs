@@ -171,7 +171,8 @@ impl<S: Store> Applier<'_, S> {
 
     pub(super) fn change_volume(&mut self, directory: InodeId, change: VolumeChange) -> Result<Outcome, StoreError> {
         let before = self.counters;
-        let done = volumes::change(&mut self.rows, &mut self.counters, (directory, change));
+        let done = super::removals::check_stays(&self.rows, directory)
+            .and_then(|()| volumes::change(&mut self.rows, &mut self.counters, (directory, change)));
         if done.is_err() {
             self.counters = before;
         } else if matches!(change, VolumeChange::RecordOpens(_)) {

@@ -205,6 +205,8 @@ impl<S: Store> Applier<'_, S> {
             CommandKind::EmptyTrash(entries) => self.empty_trash(entries, ask),
             CommandKind::Purged { inodes } => self.purged(inodes, time),
             CommandKind::Abandon { session, end } => self.abandon(*session, *end, time),
+            CommandKind::Removal(root, path, action) => self.change_removal((*root, path), *action, ask),
+            CommandKind::RemovalStep(root, claimed) => self.removal_step(*root, claimed, time),
             CommandKind::Swept(numbers) => Ok(self.swept(numbers)),
             CommandKind::Diverged(divergence) => self.diverged(divergence, time),
             CommandKind::Reconciled {

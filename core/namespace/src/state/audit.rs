@@ -1,6 +1,6 @@
 //! What the state answers about its audit trail.
 
-use dfs_audit::{Checkpoint, Continuity, Reached, Record, Segment};
+use dfs_audit::{Checkpoint, Continuity, Extent, Record, Segment};
 use dfs_common::Timestamp;
 use dfs_common::wire::audit::{AUDIT_DAYS, AuditSettings};
 
@@ -108,8 +108,8 @@ impl<S: Store> State<S> {
             number = first + segments.len() as u64;
             for segment in segments {
                 match continuity.read(&Segment::read(&segment)?) {
-                    Ok(Reached::Segment) => {}
-                    Ok(Reached::Checkpoint) => return Ok(true),
+                    Ok(Extent::Segment) => {}
+                    Ok(Extent::Checkpoint) => return Ok(true),
                     Err(_) => return Ok(false),
                 }
             }

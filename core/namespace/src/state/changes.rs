@@ -47,16 +47,16 @@ pub(super) enum Condition<'a> {
 }
 
 /// The result of a change.
-pub(super) enum Done {
+pub(super) enum ChangeResult {
     Answered(Answer),
     Obstructed(Obstacle),
 }
 
-impl From<Done> for Outcome {
-    fn from(done: Done) -> Self {
+impl From<ChangeResult> for Outcome {
+    fn from(done: ChangeResult) -> Self {
         match done {
-            Done::Answered(answer) => Self::Change(answer),
-            Done::Obstructed(obstacle) => Self::Obstructed(obstacle),
+            ChangeResult::Answered(answer) => Self::Change(answer),
+            ChangeResult::Obstructed(obstacle) => Self::Obstructed(obstacle),
         }
     }
 }
@@ -84,7 +84,7 @@ impl<S: Store> Applier<'_, S> {
                 other => other,
             };
             match self.change(request, condition, time)? {
-                Done::Answered(answer) => {
+                ChangeResult::Answered(answer) => {
                     if let Some(error) = answer.as_ref().err().filter(|_| !request.op.is_announcement()) {
                         has_lost = true;
                         // Nothing depends on a change of a file that was removed and closed since.
@@ -92,7 +92,7 @@ impl<S: Store> Applier<'_, S> {
                     }
                     answers.push(answer);
                 }
-                Done::Obstructed(obstacle) => return Ok(Outcome::Obstructed(obstacle)),
+                ChangeResult::Obstructed(obstacle) => return Ok(Outcome::Obstructed(obstacle)),
             }
             self.keep()?;
         }
@@ -179,16 +179,18 @@ impl<S: Store> Applier<'_, S> {
         request: &ChangeRequest,
         condition: Condition<'_>,
         time: Timestamp,
-    ) -> Result<Done, StoreError> {
+    ) -> Result<ChangeResult, StoreError> {
         let Some(mut session) = store::get::<SessionRow, _>(&self.rows, &keys::session(request.session))? else {
-            return Ok(Done::Answered(Err(Refusal::SessionExpired(request.session).into())));
+            return Ok(ChangeResult::Answered(Err(
+                Refusal::SessionExpired(request.session).into()
+            )));
         };
         let answer_key = keys::answer(request.session, request.sequence);
         if let Some(answer) = store::get::<Answer, _>(&self.rows, &answer_key)? {
-            return Ok(Done::Answered(answer));
+            return Ok(ChangeResult::Answered(answer));
         }
         if let Err(refused) = check_sequence(&session, request) {
-            return Ok(Done::Answered(Err(refused.into())));
+            return Ok(ChangeResult::Answered(Err(refused.into())));
         }
         self.forget_answers(&mut session, request)?;
         // Keep what the session has acknowledged, even if the operation fails.
@@ -201,13 +203,13 @@ impl<S: Store> Applier<'_, S> {
         if (is_late || is_doubted) && !self.may_be_late(request, condition)? {
             let answer = Err(Refusal::HoldLost.into());
             self.rows.put(answer_key, store::encode(&answer)?);
-            return Ok(Done::Answered(answer));
+            return Ok(ChangeResult::Answered(answer));
         }
         let actor = match tokens::actor(&self.rows, &session) {
             Ok(actor) => actor.map(|(_, actor)| actor.for_caller(request.caller)),
             Err(OpError::Store(error)) => return Err(error),
-            Err(OpError::Obstructed(obstacle)) => return Ok(Done::Obstructed(obstacle)),
-            Err(OpError::Answer(error)) => return Ok(Done::Answered(Err(error))),
+            Err(OpError::Obstructed(obstacle)) => return Ok(ChangeResult::Obstructed(obstacle)),
+            Err(OpError::Answer(error)) => return Ok(ChangeResult::Answered(Err(error))),
         };
         let events = events::settings(&self.rows)?;
         let context = Context {
@@ -252,7 +254,7 @@ impl<S: Store> Applier<'_, S> {
         let answer = match done {
             Ok(change) => Ok(change),
             Err(OpError::Store(error)) => return Err(error),
-            Err(OpError::Obstructed(obstacle)) => return Ok(Done::Obstructed(obstacle)),
+            Err(OpError::Obstructed(obstacle)) => return Ok(ChangeResult::Obstructed(obstacle)),
             Err(OpError::Answer(error)) => Err(error),
         };
         // An answer that asks for a retry is not remembered.
@@ -266,7 +268,7 @@ impl<S: Store> Applier<'_, S> {
         if is_final && !planted::is(Bug::NameDedupeForgets) {
             self.rows.put(answer_key, store::encode(&answer)?);
         }
-        Ok(Done::Answered(answer))
+        Ok(ChangeResult::Answered(answer))
     }
 }
 

@@ -5,7 +5,7 @@ use dfs_common::actor::Scope;
 use dfs_common::wire::gateway::{
     BEARER_MAX_SECONDS, GatewayToken, Identity, Limited, OVERRIDES_MAX, Proof, Rate, RateLimits,
 };
-use dfs_common::{ErrorCode, Permissions, Reason, Timestamp, Token, TokenId, User, UserId};
+use dfs_common::{Permissions, Timestamp, Token, TokenId, User, UserId};
 
 use super::applier::{Applier, Ask};
 use super::machine::State;
@@ -30,11 +30,7 @@ enum Invalid {
     Rate,
 }
 
-impl Reason for Invalid {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::InvalidArgument
-    }
-}
+dfs_common::error_code!(Invalid => InvalidArgument);
 
 /// `None`: it is no token for gateways.
 pub(super) fn proof_of<R: Rows + ?Sized>(rows: &R, id: TokenId) -> Result<Option<Proof>, StoreError> {

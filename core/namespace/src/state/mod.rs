@@ -34,6 +34,7 @@ mod reads;
 mod recovery;
 mod refusal;
 mod rehearsal;
+mod removals;
 mod revoked;
 mod routing_rows;
 mod rows;

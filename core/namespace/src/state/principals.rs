@@ -5,8 +5,8 @@
 use dfs_common::access::{ADMIN, Subject, usual_roles};
 use dfs_common::principal::{Group, ROSTER_MAX};
 use dfs_common::{
-    AccessList, ErrorCode, MappedHost, Principal, PrincipalChange, PrincipalKind, PrincipalName, Principals, Reason,
-    Roster, Standing, Timestamp, User, UserId,
+    AccessList, MappedHost, Principal, PrincipalChange, PrincipalKind, PrincipalName, Principals, Roster, Standing,
+    Timestamp, User, UserId,
 };
 
 use super::applier::Applier;
@@ -44,16 +44,12 @@ enum Refusal<'a> {
     TooMany,
 }
 
-impl Reason for Refusal<'_> {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::Missing(..) => ErrorCode::NotFound,
-            Self::Exists(..) | Self::GidTaken(..) => ErrorCode::Exists,
-            Self::LastAdmin(_) | Self::Usual(..) => ErrorCode::NotPermitted,
-            Self::InList(_) | Self::Gid(_) | Self::InUse { .. } | Self::TooMany => ErrorCode::InvalidArgument,
-        }
-    }
-}
+dfs_common::error_code!(Refusal<'_> {
+    Missing => NotFound,
+    Exists | GidTaken => Exists,
+    LastAdmin | Usual => NotPermitted,
+    InList | Gid | InUse | TooMany => InvalidArgument,
+});
 
 fn roster<R: Rows + ?Sized>(rows: &R) -> Result<Roster, StoreError> {
     Ok(store::get(rows, &keys::ROSTER)?.unwrap_or_default())

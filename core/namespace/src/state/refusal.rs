@@ -1,7 +1,7 @@
 //! Why a command about sessions or users is refused.
 
 use dfs_common::wire::meta::MAX_CHANGES_IN_FLIGHT;
-use dfs_common::{ErrorCode, PrincipalName, Reason, SequenceNumber, SessionId, UserId};
+use dfs_common::{PrincipalName, SequenceNumber, SessionId, UserId};
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Refusal<'a> {
@@ -43,17 +43,13 @@ pub(super) enum Refusal<'a> {
     Host,
 }
 
-impl Reason for Refusal<'_> {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::SessionExpired(_) => ErrorCode::SessionExpired,
-            Self::HoldLost => ErrorCode::HoldLost,
-            Self::AnswersItself { .. } | Self::Answered { .. } => ErrorCode::BadMessage,
-            Self::TooFarAhead { .. } => ErrorCode::Overloaded,
-            Self::NoUser(_) | Self::NotOfNumber(..) => ErrorCode::NotFound,
-            Self::NoNumber(_) | Self::Disabled(_) | Self::Removed(_) => ErrorCode::Unauthorized,
-            Self::UserExists(_) => ErrorCode::Exists,
-            Self::Host => ErrorCode::InvalidArgument,
-        }
-    }
-}
+dfs_common::error_code!(Refusal<'_> {
+    SessionExpired => SessionExpired,
+    HoldLost => HoldLost,
+    AnswersItself | Answered => BadMessage,
+    TooFarAhead => Overloaded,
+    NoUser | NotOfNumber => NotFound,
+    NoNumber | Disabled | Removed => Unauthorized,
+    UserExists => Exists,
+    Host => InvalidArgument,
+});

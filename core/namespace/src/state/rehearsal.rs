@@ -24,21 +24,12 @@ impl<S: Store> State<S> {
         let (mut rows, mut counters) = (Overlay::new(&self.store), cache.counters);
         let committed = user_of(&self.store, &counters, request.session).and_then(|user| {
             let actor = user.map(|(_, actor)| actor.for_caller(request.caller));
+            let caller = actor
+                .as_ref()
+                .map_or(request.caller, |actor| actor.caller(request.caller));
             let context = Context {
-                time,
-                hold: None,
-                is_late: false,
-                holds_in_volumes: true,
-                keeps_paths: true,
-                keeps_slots: true,
-                inode: None,
-                caller: actor
-                    .as_ref()
-                    .map_or(request.caller, |actor| actor.caller(request.caller)),
                 user: actor.as_ref(),
-                session: request.session,
-                purged_data: 0,
-                routing: &cache.routing,
+                ..Context::plain(time, request.session, caller, &cache.routing)
             };
             atomic::apply(&mut rows, &mut counters, self.hasher.as_ref(), context, atomic)
         });

@@ -1,7 +1,7 @@
 //! Revoked certificates (docs/internals/access.md).
 
 use dfs_common::wire::members::{REVOKED_MAX, Revoked};
-use dfs_common::{CertificateIssue, ErrorCode, NodeName, Reason, UserId};
+use dfs_common::{CertificateIssue, NodeName, UserId};
 
 use super::applier::Applier;
 use super::machine::State;
@@ -15,11 +15,7 @@ use crate::store::{self, Rows, Store, StoreError, keys};
 #[error("{REVOKED_MAX} names have revoked certificates; disable the user, or make a new authority")]
 struct TooMany;
 
-impl Reason for TooMany {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::NoSpace
-    }
-}
+dfs_common::error_code!(TooMany => NoSpace);
 
 pub(super) fn read<R: Rows + ?Sized>(rows: &R) -> Result<Revoked, StoreError> {
     Ok(store::get(rows, &keys::REVOKED)?.unwrap_or_default())

@@ -16,6 +16,7 @@ mod holds;
 mod locks;
 mod principals;
 mod quotas;
+mod removals;
 mod snapshots;
 mod tokens;
 mod trash;

@@ -7,8 +7,7 @@ use dfs_common::token::TOKEN_MAX_SECONDS;
 use dfs_common::wire::gateway::Proof;
 use dfs_common::wire::members::MemberKey;
 use dfs_common::{
-    ErrorCode, Permissions, PrincipalName, Reason, SessionId, Timestamp, Token, TokenId, TokenInfo, TokenRequest, User,
-    UserId,
+    ErrorCode, Permissions, PrincipalName, SessionId, Timestamp, Token, TokenId, TokenInfo, TokenRequest, User, UserId,
 };
 
 use super::machine::State;
@@ -52,16 +51,12 @@ enum TokenError {
     },
 }
 
-impl Reason for TokenError {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::Ended(_) => ErrorCode::Unauthorized,
-            Self::Unknown(_) => ErrorCode::NotFound,
-            Self::Empty | Self::WhoseName => ErrorCode::InvalidArgument,
-            Self::TooMany { .. } => ErrorCode::Overloaded,
-        }
-    }
-}
+dfs_common::error_code!(TokenError {
+    Ended => Unauthorized,
+    Unknown => NotFound,
+    Empty | WhoseName => InvalidArgument,
+    TooMany => Overloaded,
+});
 
 /// A token that somebody asks for.
 #[derive(Debug)]

@@ -74,7 +74,7 @@ impl Audit {
 }
 
 /// Who has asked for a command. `None`: the group itself.
-type Asker = Option<NodeName>;
+type Requester = Option<NodeName>;
 
 /// Recording.
 impl Audit {
@@ -101,7 +101,7 @@ impl Audit {
     pub(super) fn record_command<R: Rows + ?Sized>(
         &mut self,
         rows: &R,
-        (time, asker): (Timestamp, Asker),
+        (time, asker): (Timestamp, Requester),
         kind: &CommandKind,
         outcome: &Outcome,
     ) -> Result<(), StoreError> {
@@ -115,7 +115,7 @@ impl Audit {
     pub(super) fn record_end<R: Rows + ?Sized>(
         &mut self,
         rows: &R,
-        (time, asker): (Timestamp, Asker),
+        (time, asker): (Timestamp, Requester),
         session: SessionId,
     ) -> Result<(), StoreError> {
         self.push(&Record::new(time, actor(rows, asker)?, session, "end-session"));
@@ -205,7 +205,7 @@ fn on_host(host: &str, uid: u32) -> Actor<'static> {
     Actor::User(format!("{host}/{uid}").into())
 }
 
-fn actor<R: Rows + ?Sized>(rows: &R, asker: Asker) -> Result<Actor<'static>, StoreError> {
+fn actor<R: Rows + ?Sized>(rows: &R, asker: Requester) -> Result<Actor<'static>, StoreError> {
     let Some(asker) = asker else { return Ok(Actor::Group) };
     let user: Option<User> = match UserId::of(asker) {
         Some(id) => store::get(rows, &keys::user(id))?,

@@ -27,6 +27,7 @@
 //! | `m` 0x15 | the next snapshot's number, and the revision of their list |
 //! | `m` 0x16 | schedules of snapshots, the state of backups, and that of a standby |
 //! | `m` 0x17 | the rate limits of gateways |
+//! | `m` 0x18 to 0x1c | see their constants |
 //! | `J` id(16) | how the holder of that token proves it to a gateway |
 //! | `Z` snapshot(8) | a snapshot |
 //! | `S` volume(4) key snapshot(4) | the row with that key as the snapshot has it, if any |
@@ -38,8 +39,7 @@
 //! | `R` kind(1) number(8) | one of its chains, tables, nodes or locations |
 //! | `O` id(16) | who has sent this request, and its outcome |
 //! | `N` place(8) | the id of one of the last requests |
-//! | `T` directory(8) | how long its entries stay in the trash, and where it was if it is there too
-//! |
+//! | `T` directory(8) | how long its entries stay in the trash, and its name if it is there too |
 //! | `A` since(8) inode(8) | reserved numbers that no file has got, and that may have chunks |
 //! | `D` directory(8) | how many orphans were below it, and its permissions if it is removed |
 //! | `Y` volume(8) | the highest version of its KEK that may wrap a key |
@@ -116,6 +116,8 @@ pub const PROTOCOL: [u8; 2] = [b'm', 0x1a];
 /// The gateways that should be running.
 pub const GATEWAYS: [u8; 2] = [b'm', 0x1b];
 
+/// The removals of trees that run, and the last ones that have ended.
+pub const REMOVALS: [u8; 2] = [b'm', 0x1c];
 /// Sorts after every key.
 pub const END: [u8; 1] = [0xff];
 
@@ -236,11 +238,9 @@ pub fn trash_end() -> Vec<u8> {
 }
 
 pub fn trash_id(key: &[u8]) -> Option<TrashId> {
-    let (until, inode) = key.get(1..17)?.split_at(8);
-    let number = |bytes: &[u8]| Some(u64::from_be_bytes(bytes.try_into().ok()?));
     Some(TrashId {
-        until: Timestamp::from_nanos(number(until)?.cast_signed()),
-        inode: InodeId(number(inode)?),
+        until: Timestamp::from_nanos(first_id(key)?.cast_signed()),
+        inode: InodeId(second_id(key)?),
     })
 }
 
@@ -350,10 +350,7 @@ pub fn token_of(key: &[u8]) -> Option<TokenId> {
 }
 
 pub fn user_name(hash: &[u8; 16]) -> Vec<u8> {
-    let mut key = Vec::with_capacity(17);
-    key.push(b'n');
-    key.extend_from_slice(hash);
-    key
+    [&[b'n'][..], hash].concat()
 }
 
 /// A segment of the audit trail.

@@ -39,7 +39,7 @@ pub enum StoreError {
         source: Error,
     },
     #[error("a segment of the audit trail in the metadata store is not readable; rebuild the store from the log")]
-    Audit(#[from] dfs_audit::Malformed),
+    Audit(#[from] dfs_audit::ParseError),
     #[error("a row cannot be encoded")]
     Encode(#[source] Error),
     #[error("the metadata store is inconsistent: {0}; rebuild the store from the log")]

@@ -14,7 +14,7 @@ use super::keys;
 use super::map::{Batch, Row, Rows, StoreError};
 
 /// A key, and its value before and after a command.
-pub(crate) type Changed = (Vec<u8>, Option<Vec<u8>>, Option<Vec<u8>>);
+pub(crate) type RowChange = (Vec<u8>, Option<Vec<u8>>, Option<Vec<u8>>);
 
 /// The parents of directories, cached from batch to batch. It agrees with the kept rows, and has no
 /// directory that the present command has changed.
@@ -135,7 +135,7 @@ impl<'a, S: Rows + ?Sized> Overlay<'a, S> {
 
     /// Rows of this kind that the present command has written or deleted: their keys, and their
     /// values before it and now.
-    pub(crate) fn changed(&self, kind: u8) -> Result<Vec<Changed>, StoreError> {
+    pub(crate) fn changed(&self, kind: u8) -> Result<Vec<RowChange>, StoreError> {
         let (from, to) = ([kind], [kind + 1]);
         let changed = self
             .current

@@ -81,15 +81,8 @@ pub async fn run(admin: &Admin, TrashRestore { path, id, to }: &TrashRestore) ->
             });
             parents.insert(above.clone(), found?);
         }
-        with_contents(
-            client,
-            &keys,
-            &trash,
-            thing(entry, parents[&above], &at)?,
-            &at,
-            &mut done,
-        )
-        .await?;
+        let first = placement(entry, parents[&above], &at)?;
+        with_contents(client, &keys, &trash, first, &at, &mut done).await?;
     }
     if !is_whole {
         // What has replaced a removed file stays.
@@ -117,12 +110,9 @@ fn summary(Tally { count, refused }: Tally, shown: &Path, mount_point: &Path) ->
     }
 }
 
-fn thing(entry: &TrashEntry, parent: InodeId, at: &Path) -> dfs_common::Result<(TrashId, InodeId, ValidName)> {
-    Ok((
-        entry.id,
-        parent,
-        ValidName::new(at.file_name().unwrap_or_default().as_bytes())?,
-    ))
+fn placement(entry: &TrashEntry, parent: InodeId, at: &Path) -> dfs_common::Result<(TrashId, InodeId, ValidName)> {
+    let name = ValidName::new(at.file_name().unwrap_or_default().as_bytes())?;
+    Ok((entry.id, parent, name))
 }
 
 /// The directory at this path. Those on the way that are in the trash come back, empty.
@@ -139,7 +129,7 @@ async fn directory(client: &AdminClient, keys: &Keys, trash: &Trash, path: &Path
         }
     };
     for (entry, at) in missing.into_iter().rev() {
-        let mut restored = client.restore(&[thing(entry, found, at)?], keys).await?;
+        let mut restored = client.restore(&[placement(entry, found, at)?], keys).await?;
         found = restored.pop().ok_or(ErrorCode::BadMessage)??.inode;
     }
     Ok(found)

@@ -9,7 +9,7 @@ use dfs_common::wire::transaction::{
     CLAIM_EVERY_MS, Claim, LABEL_MAX_BYTES, LockName, TRANSACTION_MAX_SECONDS, TransactionAnswer, TransactionId,
     TransactionRequest,
 };
-use dfs_common::{ErrorCode, Reason, Result};
+use dfs_common::{ErrorCode, Result};
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -26,14 +26,10 @@ static NUMBERS: AtomicU64 = AtomicU64::new(1);
 #[error("a transaction may take {} minutes; nothing is changed", TRANSACTION_MAX_SECONDS / 60)]
 struct TooOld;
 
-impl Reason for TooOld {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::Timeout
-    }
-}
+dfs_common::error_code!(TooOld => Timeout);
 
 #[derive(Debug)]
-struct Shared {
+struct ClaimState {
     client: Client,
     id: TransactionId,
     label: String,
@@ -43,7 +39,7 @@ struct Shared {
     is_known: AtomicBool,
 }
 
-impl Shared {
+impl ClaimState {
     async fn ask(&self, request: TransactionRequest) -> Result<TransactionAnswer> {
         let (request, what) = (MetaRequest::Transaction(request), || {
             format!("locks of transaction {}", self.id)
@@ -75,7 +71,7 @@ impl Shared {
 /// Dropping it releases the locks.
 #[derive(Debug)]
 pub(super) struct Claims {
-    shared: Arc<Shared>,
+    shared: Arc<ClaimState>,
     renewing: JoinHandle<()>,
     runtime: tokio::runtime::Handle,
 }
@@ -83,7 +79,7 @@ pub(super) struct Claims {
 impl Claims {
     pub(super) fn begin(client: Client, label: &str) -> Self {
         let label = label.replace(char::is_control, " ");
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(ClaimState {
             id: TransactionId {
                 session: client.mount().session.id(),
                 number: NUMBERS.fetch_add(1, Ordering::Relaxed),

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use dfs_common::units::MAX_IO_SIZE_BYTES;
 use dfs_common::wire::namespace::{Attributes, Caller, FileKind, NewMode, SetAttributes};
 use dfs_common::wire::transaction::{Action, Atomic, Content, LockName, STEPS_MAX, Step};
-use dfs_common::{Error, ErrorCode, InodeId, Reason, Result};
+use dfs_common::{Error, ErrorCode, InodeId, Result};
 use dfs_tasks::Span;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use tokio::io::{AsyncRead, AsyncReadExt};
@@ -21,7 +21,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use self::claims::Claims;
 use self::view::{Entry, Names, Refusal, View, names_of};
 use super::file::Handle;
-use super::walk::{UMASK, at};
+use super::walk::{NEW_DIRECTORY, UMASK, at};
 use crate::client::Client;
 use crate::options::OpenMode;
 use crate::staged::Staged;
@@ -33,14 +33,10 @@ const PREPARED_TOGETHER: usize = 32;
 #[error("a transaction may make {STEPS_MAX} changes")]
 struct TooManySteps;
 
-impl Reason for TooManySteps {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::ArgumentTooBig
-    }
-}
+dfs_common::error_code!(TooManySteps => ArgumentTooBig);
 
 #[derive(Debug)]
-enum Planned {
+enum PlannedStep {
     Step(Action),
     /// It is staged in this directory, together with the others.
     Write(InodeId, Bytes),
@@ -55,7 +51,7 @@ enum Planned {
 pub struct Transaction {
     view: View,
     caller: Caller,
-    planned: Vec<(Names, Planned)>,
+    planned: Vec<(Names, PlannedStep)>,
     claims: Claims,
 }
 
@@ -132,15 +128,11 @@ impl Transaction {
             _ => return Err(Refusal::NotRegular.into()),
         };
         let client = self.view.client.clone();
-        let (attributes, id, _) = client
-            .open(
-                inode,
-                OpenMode {
-                    read: true,
-                    ..OpenMode::default()
-                },
-            )
-            .await?;
+        let mode = OpenMode {
+            read: true,
+            ..OpenMode::default()
+        };
+        let (attributes, id, _) = client.open(inode, mode).await?;
         let _handle = Handle::new(&client, id, inode);
         self.view.guard(&attributes)?;
         client.report_open(self.caller, &attributes).await?;
@@ -222,7 +214,7 @@ impl Transaction {
         Ok((names, directory))
     }
 
-    fn plan(&mut self, names: Names, planned: Planned, entry: Option<Entry>) {
+    fn plan(&mut self, names: Names, planned: PlannedStep, entry: Option<Entry>) {
         self.view.own.insert(names.clone(), entry);
         self.planned.push((names, planned));
     }
@@ -234,7 +226,7 @@ impl Transaction {
         let (names, directory) = self.place(path).await.map_err(within(path))?;
         self.plan(
             names,
-            Planned::Write(directory, content.clone()),
+            PlannedStep::Write(directory, content.clone()),
             Some(Entry::Written(Some(content))),
         );
         Ok(())
@@ -263,7 +255,7 @@ impl Transaction {
         staged.prepare().await.map_err(at(path))?;
         self.plan(
             names,
-            Planned::Streamed(Box::new(staged), mode.into()),
+            PlannedStep::Streamed(Box::new(staged), mode.into()),
             Some(Entry::Written(None)),
         );
         Ok(())
@@ -274,18 +266,13 @@ impl Transaction {
         if self.view.find(&names).await?.is_some() {
             return Err(ErrorCode::Exists.into());
         }
-        self.plan(names, Planned::Step(action), Some(Entry::Made(kind)));
+        self.plan(names, PlannedStep::Step(action), Some(Entry::Made(kind)));
         Ok(())
     }
 
     pub async fn create_dir(&mut self, path: impl AsRef<Path>) -> io::Result<()> {
-        let (path, action) = (
-            path.as_ref(),
-            Action::Mkdir(NewMode {
-                mode: 0o777,
-                umask: UMASK,
-            }),
-        );
+        let path = path.as_ref();
+        let action = Action::Mkdir(NEW_DIRECTORY);
         self.make(path, action, FileKind::Directory).await.map_err(within(path))
     }
 
@@ -308,7 +295,7 @@ impl Transaction {
     pub async fn remove_file(&mut self, path: impl AsRef<Path>) -> io::Result<()> {
         let path = path.as_ref();
         let (names, _) = self.file(path).await.map_err(within(path))?;
-        self.plan(names, Planned::Step(Action::Remove), None);
+        self.plan(names, PlannedStep::Step(Action::Remove), None);
         Ok(())
     }
 
@@ -319,7 +306,7 @@ impl Transaction {
             return Err(at(path)(ErrorCode::NotEmpty.into()));
         }
         let (names, _) = self.place(path).await.map_err(within(path))?;
-        self.plan(names, Planned::Step(Action::Rmdir), None);
+        self.plan(names, PlannedStep::Step(Action::Rmdir), None);
         Ok(())
     }
 
@@ -328,7 +315,7 @@ impl Transaction {
         let (from, to) = (from.as_ref(), to.as_ref());
         let (names, entry) = self.file(from).await.map_err(within(from))?;
         let (to, _) = self.place(to).await.map_err(within(to))?;
-        self.plan(names, Planned::Step(Action::Rename { to: to.clone() }), None);
+        self.plan(names, PlannedStep::Step(Action::Rename { to: to.clone() }), None);
         self.view.own.insert(to, Some(entry));
         Ok(())
     }
@@ -336,7 +323,7 @@ impl Transaction {
     async fn edit(&mut self, path: &Path, action: Action) -> Result<()> {
         let (names, _) = self.place(path).await?;
         self.existing(path).await?;
-        self.planned.push((names, Planned::Step(action)));
+        self.planned.push((names, PlannedStep::Step(action)));
         Ok(())
     }
 
@@ -348,13 +335,11 @@ impl Transaction {
 
     /// `None` removes the extended attribute.
     pub async fn set_xattr(&mut self, path: impl AsRef<Path>, name: &[u8], value: Option<&[u8]>) -> io::Result<()> {
-        let (path, action) = (
-            path.as_ref(),
-            Action::SetXattr {
-                name: name.to_vec(),
-                value: value.map(<[u8]>::to_vec),
-            },
-        );
+        let path = path.as_ref();
+        let action = Action::SetXattr {
+            name: name.to_vec(),
+            value: value.map(<[u8]>::to_vec),
+        };
         self.edit(path, action).await.map_err(within(path))
     }
 
@@ -402,11 +387,11 @@ impl Transaction {
     }
 }
 
-async fn prepare(client: Client, caller: Caller, path: Names, planned: Planned) -> Result<(Step, Option<Staged>)> {
+async fn prepare(client: Client, caller: Caller, path: Names, planned: PlannedStep) -> Result<(Step, Option<Staged>)> {
     let (staged, mode) = match planned {
-        Planned::Step(action) => return Ok((Step { path, action }, None)),
-        Planned::Streamed(staged, mode) => (*staged, mode),
-        Planned::Write(directory, content) => {
+        PlannedStep::Step(action) => return Ok((Step { path, action }, None)),
+        PlannedStep::Streamed(staged, mode) => (*staged, mode),
+        PlannedStep::Write(directory, content) => {
             let mut staged = client.stage(caller, directory).await?;
             staged.write(&content).await?;
             staged.prepare().await?;

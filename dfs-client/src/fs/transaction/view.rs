@@ -7,7 +7,7 @@ use bytes::Bytes;
 use dfs_common::wire::meta::InodeVersion;
 use dfs_common::wire::namespace::{Attributes, ENTRIES_MAX, FileKind, NAMES_MAX};
 use dfs_common::wire::transaction::{GUARDS_MAX, Guard};
-use dfs_common::{ErrorCode, InodeId, Reason, Result, ValidName};
+use dfs_common::{ErrorCode, InodeId, Result, ValidName};
 
 use crate::client::Client;
 
@@ -25,16 +25,12 @@ pub(super) enum Refusal {
     Streamed,
 }
 
-impl Reason for Refusal {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::Conflict => ErrorCode::ConditionFailed,
-            Self::TooManyReads => ErrorCode::ArgumentTooBig,
-            Self::NotRegular => ErrorCode::InvalidArgument,
-            Self::Streamed => ErrorCode::NotSupported,
-        }
-    }
-}
+dfs_common::error_code!(Refusal {
+    Conflict => ConditionFailed,
+    TooManyReads => ArgumentTooBig,
+    NotRegular => InvalidArgument,
+    Streamed => NotSupported,
+});
 
 /// What is at a path.
 #[derive(Clone, Debug)]

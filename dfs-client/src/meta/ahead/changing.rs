@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::{Ahead, Entry, Inner, LOW_NUMBERS, MAX_QUEUED, Terms};
 use crate::meta::describe::describe;
-use crate::meta::held::{Held, Outcome, Setting};
+use crate::meta::held::{HoldTable, Outcome, Setting};
 use crate::meta::reason::Reason;
 use crate::meta::session::Session;
 
@@ -35,7 +35,7 @@ enum Attempt {
 }
 
 /// Gives the file that `op` creates the key for the next reserved number.
-fn add_key(session: &Session, held: &Held, setting: Setting<'_>, op: &mut NamespaceOp) -> Result<()> {
+fn add_key(session: &Session, held: &HoldTable, setting: Setting<'_>, op: &mut NamespaceOp) -> Result<()> {
     if let Some((directory, key)) = op.new_key() {
         let volume = held.attributes(directory).map_or(VolumeId::DEFAULT, |it| it.volume);
         *key = session.keys.for_reserved(setting.session, volume, held.next_number())?;

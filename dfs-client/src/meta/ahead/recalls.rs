@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use dfs_common::wire::lease::HoldRecall;
 use dfs_common::{HoldEpoch, InodeId};
 
-use super::{Ahead, End, Leaving};
+use super::{Ahead, DepartureGuard, End};
 
 /// After so many recalls without a change in between, one release of everything is cheaper.
 const IDLE_RECALLS_MAX: u32 = 32;
@@ -50,9 +50,9 @@ impl Ahead {
         (!recalls.is_empty()).then_some(epoch)
     }
 
-    /// See [`Held::give_back`](crate::meta::held::Held::give_back).
-    pub(in crate::meta) fn give_back(&self, inodes: &BTreeSet<InodeId>) -> Leaving<'_> {
-        Leaving {
+    /// See [`HoldTable::give_back`](crate::meta::held::HoldTable::give_back).
+    pub(in crate::meta) fn give_back(&self, inodes: &BTreeSet<InodeId>) -> DepartureGuard<'_> {
+        DepartureGuard {
             ahead: self,
             departed: Some(self.inner.lock().held.give_back(inodes)),
             is_sent: false,

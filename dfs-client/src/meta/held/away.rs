@@ -9,10 +9,10 @@ use std::collections::btree_map::Entry;
 use dfs_common::InodeId;
 use dfs_common::wire::namespace::{Attributes, NamespaceChange, NamespaceOp};
 
-use super::{Departed, Held, Scope, is_usable};
+use super::{Departure, HoldTable, Scope, is_usable};
 
-impl Held {
-    pub(super) fn send_away(&mut self, op: &NamespaceOp) -> Departed {
+impl HoldTable {
+    pub(super) fn send_away(&mut self, op: &NamespaceOp) -> Departure {
         let affected = op.parents().chain(op.subject());
         let mut inodes: Vec<InodeId> = affected
             .filter(|inode| !self.away.remove(inode) && self.inodes.contains_key(inode))
@@ -33,7 +33,7 @@ impl Held {
         for scope in &concerned {
             *self.under_way.entry(scope.clone()).or_default() += 1;
         }
-        Departed {
+        Departure {
             epoch: self.epoch,
             inodes,
             concerned,
@@ -41,7 +41,7 @@ impl Held {
     }
 
     /// The change is over.
-    fn end(&mut self, departed: &Departed) {
+    fn end(&mut self, departed: &Departure) {
         for scope in &departed.concerned {
             // Answers that are on their way may be older.
             self.events.record([scope.clone()]);
@@ -57,7 +57,7 @@ impl Held {
     /// The change was made. `present` has the attributes of what it affected, as they are now.
     pub(crate) fn back(
         &mut self,
-        departed: &Departed,
+        departed: &Departure,
         op: &NamespaceOp,
         change: &NamespaceChange,
         present: &[Attributes],
@@ -93,7 +93,7 @@ impl Held {
     }
 
     /// The change was refused, or nobody knows whether it was made.
-    pub(crate) fn lost(&mut self, departed: &Departed) {
+    pub(crate) fn lost(&mut self, departed: &Departure) {
         self.end(departed);
         if departed.epoch == self.epoch {
             for inode in &departed.inodes {

@@ -10,7 +10,7 @@ use dfs_common::{CutEpoch, ErrorCode, InodeId, LastCuts, Layout, VersionVector};
 use dfs_namespace::LOCAL_LEVELS_MAX;
 
 use super::names::count_entries;
-use super::{Foreseen, Held, Made, Outcome, Place, Setting};
+use super::{Forecast, Foreseen, HoldTable, Outcome, Place, Setting};
 use crate::options::IfExists;
 
 /// What differs between kinds of new inodes.
@@ -21,14 +21,14 @@ struct New {
     length_bytes: u64,
 }
 
-impl Held {
+impl HoldTable {
     pub(super) fn create_file(
         &mut self,
         setting: Setting<'_>,
         caller: Caller,
         place: Place<'_>,
         (mode, if_exists, key): (u32, IfExists, &NewKey),
-    ) -> Made {
+    ) -> Forecast {
         let table = setting.table.ok_or(Outcome::NotHere)?;
         if self.inodes.contains_key(&place.0)
             && let Some(inode) = self.find(place)?
@@ -56,7 +56,7 @@ impl Held {
     }
 
     /// The outcome of a create whose name exists already.
-    fn existing(&self, setting: Setting<'_>, inode: InodeId, if_exists: IfExists) -> Made {
+    fn existing(&self, setting: Setting<'_>, inode: InodeId, if_exists: IfExists) -> Forecast {
         if if_exists == IfExists::Fail {
             return Err(ErrorCode::Exists.into());
         }
@@ -68,7 +68,7 @@ impl Held {
         Ok(Foreseen::new(setting, change, None))
     }
 
-    pub(super) fn mkdir(&mut self, setting: Setting<'_>, caller: Caller, place: Place<'_>, mode: u32) -> Made {
+    pub(super) fn mkdir(&mut self, setting: Setting<'_>, caller: Caller, place: Place<'_>, mode: u32) -> Forecast {
         let new = New {
             mode,
             kind: FileKind::Directory,
@@ -77,7 +77,13 @@ impl Held {
         self.create(setting, caller, place, new, |_| None)
     }
 
-    pub(super) fn symlink(&mut self, setting: Setting<'_>, caller: Caller, place: Place<'_>, target: &[u8]) -> Made {
+    pub(super) fn symlink(
+        &mut self,
+        setting: Setting<'_>,
+        caller: Caller,
+        place: Place<'_>,
+        target: &[u8],
+    ) -> Forecast {
         check_symlink_target(target).map_err(|_| Outcome::NotHere)?;
         let new = New {
             mode: 0o777,
@@ -96,7 +102,7 @@ impl Held {
         (parent, name): Place<'_>,
         new: New,
         file: impl FnOnce(InodeId) -> Option<FileAttributes>,
-    ) -> Made {
+    ) -> Forecast {
         let links = self.directory(parent)?.nlink;
         if self.find((parent, name))?.is_some() {
             return Err(ErrorCode::Exists.into());

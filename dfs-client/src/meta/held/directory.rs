@@ -31,7 +31,7 @@ pub(crate) enum Target {
 
 /// Where names lead to that are not in the table. Found out beforehand, because nothing may be
 /// asked of the leases while the table is locked.
-pub(crate) type Known<'a> = [((InodeId, &'a ValidName), Target)];
+pub(crate) type KnownTargets<'a> = [((InodeId, &'a ValidName), Target)];
 
 impl Existing {
     pub(super) fn count_absent(&self) -> usize {

@@ -6,16 +6,16 @@ use dfs_common::inode_rules::{
 use dfs_common::wire::namespace::{Attributes, Caller, NamespaceChange, SetAttributes, WriteCommit};
 use dfs_common::{ActorId, InodeId, Timestamp};
 
-use super::{Foreseen, Held, Made, Outcome, Setting, touch};
+use super::{Forecast, Foreseen, HoldTable, Outcome, Setting, touch};
 
-impl Held {
+impl HoldTable {
     pub(super) fn set_attributes(
         &mut self,
         setting: Setting<'_>,
         caller: Caller,
         inode: InodeId,
         (set, commit): (&SetAttributes, Option<&WriteCommit>),
-    ) -> Made {
+    ) -> Forecast {
         self.edit(setting, inode, |attributes| {
             may_set_mode((attributes.kind, attributes.uid), set.mode, caller)
                 && commit.is_none_or(|commit| commit_to(attributes, setting, commit))
@@ -23,7 +23,7 @@ impl Held {
         })
     }
 
-    pub(super) fn commit_write(&mut self, setting: Setting<'_>, inode: InodeId, commit: &WriteCommit) -> Made {
+    pub(super) fn commit_write(&mut self, setting: Setting<'_>, inode: InodeId, commit: &WriteCommit) -> Forecast {
         self.edit(setting, inode, |attributes| commit_to(attributes, setting, commit))
     }
 
@@ -35,7 +35,7 @@ impl Held {
         inode: InodeId,
         length_bytes: u64,
         mtime: Option<Timestamp>,
-    ) -> Made {
+    ) -> Forecast {
         self.edit(setting, inode, |attributes| {
             let before = attributes.length_bytes;
             let done = length_bytes >= before
@@ -52,7 +52,7 @@ impl Held {
     }
 
     /// Applies `edit`, which returns whether the change can be made here. If not, nothing changes.
-    fn edit(&mut self, setting: Setting<'_>, inode: InodeId, edit: impl FnOnce(&mut Attributes) -> bool) -> Made {
+    fn edit(&mut self, setting: Setting<'_>, inode: InodeId, edit: impl FnOnce(&mut Attributes) -> bool) -> Forecast {
         let mut edited = self.held(inode)?.clone();
         if !edit(&mut edited) {
             return Err(Outcome::NotHere);

@@ -11,10 +11,10 @@ use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceOp, Name
 use dfs_common::{ErrorCode, HoldEpoch, InodeId, Result};
 use dfs_lease::Stamp;
 
-use super::directory::{Existing, Known, Missing, Target};
-use super::{Held, Place, Scope, is_usable};
+use super::directory::{Existing, KnownTargets, Missing, Target};
+use super::{HoldTable, Place, Scope, is_usable};
 
-impl Held {
+impl HoldTable {
     /// `edited` is the name of the file whose attributes `op` sets, if its hold is wanted.
     pub(crate) fn missing(&self, op: &NamespaceOp, edited: Option<Place<'_>>) -> Option<Missing> {
         let needs_file = match op {
@@ -122,7 +122,7 @@ impl Held {
 
     /// Drops the directories to which a name in this change may lead. The table has the names of
     /// everything else that is held.
-    pub(super) fn drop_nameless(&mut self, op: &NamespaceOp, known: &Known<'_>) {
+    pub(super) fn drop_nameless(&mut self, op: &NamespaceOp, known: &KnownTargets<'_>) {
         if !matches!(op, NamespaceOp::Rmdir { .. } | NamespaceOp::Rename { .. }) {
             return;
         }

@@ -10,7 +10,7 @@ use dfs_common::wire::hold::HELD_TOGETHER;
 use dfs_common::wire::namespace::{NamespaceChange, NamespaceOp};
 use dfs_common::{InodeId, ValidName};
 
-use super::Held;
+use super::HoldTable;
 use super::name_filter::NameFilter;
 
 /// Smaller directories get no filter: all their names will come with the next hold.
@@ -19,9 +19,9 @@ const NAMES_MIN: usize = HELD_TOGETHER / 2;
 /// With more filters, the oldest is dropped.
 const FILTERS_MAX: usize = 8;
 
-impl Held {
-    /// Like [`Held::clear`], but keeps filters of large directories. The group must have accepted
-    /// every change that was made here.
+impl HoldTable {
+    /// Like [`HoldTable::clear`], but keeps filters of large directories. The group must have
+    /// accepted every change that was made here.
     pub(crate) fn end_epoch(&mut self) {
         let large = self.names.iter().filter(|(_, names)| names.len() >= NAMES_MIN);
         for directory in large.map(|(&directory, _)| directory).collect::<Vec<_>>() {

@@ -8,7 +8,7 @@ use std::ops::Bound;
 use dfs_common::units::DIRECTORY_ENTRY_BYTES;
 use dfs_common::{HoldEpoch, InodeId, ValidName};
 
-use super::Held;
+use super::HoldTable;
 
 /// A larger directory would take too much of the table.
 const ENTRIES_MAX: u64 = 1 << 14;
@@ -21,7 +21,7 @@ pub(crate) struct Unlisted {
     change: u64,
 }
 
-impl Held {
+impl HoldTable {
     fn count_entries(&self, directory: InodeId) -> Option<u64> {
         Some(self.inodes.get(&directory)?.length_bytes / DIRECTORY_ENTRY_BYTES)
     }

@@ -12,16 +12,16 @@ use dfs_common::units::DIRECTORY_ENTRY_BYTES;
 use dfs_common::wire::namespace::{Attributes, Caller, FileKind, NamespaceChange, RenameMode};
 use dfs_common::{ErrorCode, InodeId, Timestamp};
 
-use super::{Foreseen, Held, Made, Outcome, Place, Setting, touch};
+use super::{Forecast, Foreseen, HoldTable, Outcome, Place, Setting, touch};
 
-impl Held {
+impl HoldTable {
     /// Whether the directory is held, and the inode of the name too if there is one.
     pub(super) fn holds_place(&self, place: Place<'_>) -> bool {
         let holds = |inode| self.inodes.contains_key(&inode);
         holds(place.0) && self.entry(place).is_none_or(holds)
     }
 
-    pub(super) fn unlink(&mut self, setting: Setting<'_>, place: Place<'_>) -> Made {
+    pub(super) fn unlink(&mut self, setting: Setting<'_>, place: Place<'_>) -> Forecast {
         self.directory(place.0)?;
         let inode = self.find(place)?.ok_or(ErrorCode::NotFound)?;
         check_unlink(self.held(inode)?.kind)?;
@@ -31,7 +31,7 @@ impl Held {
         Ok(Foreseen::new(setting, NamespaceChange::Removed { inode, nlink }, None))
     }
 
-    pub(super) fn rmdir(&mut self, setting: Setting<'_>, place: Place<'_>) -> Made {
+    pub(super) fn rmdir(&mut self, setting: Setting<'_>, place: Place<'_>) -> Forecast {
         self.directory(place.0)?;
         let inode = self.find(place)?.ok_or(ErrorCode::NotFound)?;
         check_empty(self.held(inode)?)?;
@@ -43,7 +43,7 @@ impl Held {
         Ok(Foreseen::new(setting, NamespaceChange::Removed { inode, nlink }, None))
     }
 
-    pub(super) fn link(&mut self, setting: Setting<'_>, caller: Caller, inode: InodeId, place: Place<'_>) -> Made {
+    pub(super) fn link(&mut self, setting: Setting<'_>, caller: Caller, inode: InodeId, place: Place<'_>) -> Forecast {
         self.directory(place.0)?;
         if self.find(place)?.is_some() {
             return Err(ErrorCode::Exists.into());
@@ -73,7 +73,13 @@ impl Held {
 
     /// Directories are renamed only within their parent: whether one may move elsewhere depends on
     /// directories that may not be held.
-    pub(super) fn rename(&mut self, setting: Setting<'_>, from: Place<'_>, to: Place<'_>, mode: RenameMode) -> Made {
+    pub(super) fn rename(
+        &mut self,
+        setting: Setting<'_>,
+        from: Place<'_>,
+        to: Place<'_>,
+        mode: RenameMode,
+    ) -> Forecast {
         if !matches!(mode, RenameMode::Replace | RenameMode::NoReplace) {
             return Err(Outcome::NotHere);
         }

@@ -11,11 +11,11 @@ use dfs_common::wire::namespace::{Attributes, Caller, NamespaceOp, SetAttributes
 use dfs_common::{ErrorCode, InodeId, Owner, Place, ValidName, VolumeId};
 use dfs_namespace::{HeldInodes, checks_remover, predict_permission, predict_rights};
 
-use super::{Held, Outcome, is_usable};
+use super::{HoldTable, Outcome, is_usable};
 
 const STICKY: u32 = 0o1000;
 
-impl HeldInodes for Held {
+impl HeldInodes for HoldTable {
     fn inode(&self, inode: InodeId) -> Option<(&Attributes, ListGrant)> {
         Some((self.attributes(inode)?, self.list(inode)))
     }
@@ -25,7 +25,7 @@ impl HeldInodes for Held {
     }
 }
 
-impl Held {
+impl HoldTable {
     pub(crate) fn act_as(&mut self, actor: Option<Actor>) {
         self.actor = actor;
     }

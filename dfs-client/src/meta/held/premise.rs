@@ -3,9 +3,9 @@
 use dfs_common::wire::meta::{InodeVersion, Premise};
 use dfs_common::wire::namespace::NamespaceOp;
 
-use super::Held;
+use super::HoldTable;
 
-impl Held {
+impl HoldTable {
     /// To be called before the change is made.
     pub(crate) fn premise(&self, op: &NamespaceOp) -> Premise {
         match op {

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 
 use dfs_common::InodeId;
 
-use super::{Departed, Held, Scope};
+use super::{Departure, HoldTable, Scope};
 
-impl Held {
-    /// The result must be passed to [`Held::lost`] when the group has them back. Until then, no
-    /// answer brings them into the table again.
-    pub(crate) fn give_back(&mut self, inodes: &BTreeSet<InodeId>) -> Departed {
+impl HoldTable {
+    /// The result must be passed to [`HoldTable::lost`] when the group has them back. Until then,
+    /// no answer brings them into the table again.
+    pub(crate) fn give_back(&mut self, inodes: &BTreeSet<InodeId>) -> Departure {
         for &inode in inodes {
             self.keep_filter(inode);
             self.drop_inode(inode);
@@ -32,7 +32,7 @@ impl Held {
             self.names_count -= before - names.len();
             !names.is_empty()
         });
-        Departed {
+        Departure {
             epoch: self.epoch,
             inodes: Vec::new(),
             concerned: inodes.iter().copied().map(Scope::Inode).collect(),

@@ -6,7 +6,7 @@ use super::*;
 
 #[test]
 fn an_answer_older_than_what_happened_since_does_not_count() {
-    let mut held = Held::default();
+    let mut held = HoldTable::default();
     let mut world = World::new();
     let reservation = Reservation {
         first: InodeId(900),
@@ -71,7 +71,7 @@ fn an_answer_older_than_what_happened_since_does_not_count() {
 /// it. Neither is a reason to distrust the answer about the directory.
 #[test]
 fn a_busy_mount_gets_and_keeps_a_hold_on_an_existing_directory() {
-    let (mut held, mut world) = (Held::default(), World::new());
+    let (mut held, mut world) = (HoldTable::default(), World::new());
     let epoch = dfs_common::HoldEpoch(1);
     let (first, end) = (InodeId(900), InodeId(910));
     held.begin(Reservation { first, end, epoch });

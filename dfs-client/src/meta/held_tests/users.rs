@@ -37,7 +37,7 @@ fn of_user() -> World {
     let Done::SessionOpened(session) = world.submit(CommandKind::OpenUserSession { label, user, token }) else {
         panic!("no session");
     };
-    (world.mount, world.held) = (session, Held::default());
+    (world.mount, world.held) = (session, HoldTable::default());
     (world.top, world.volume) = (directory, VolumeId::FIRST);
     (world.inodes, world.directories) = (vec![directory], vec![directory]);
     world.begin(100);

@@ -1,24 +1,14 @@
 //! The real state machine of the group, driven by a mount's table of held inodes.
 
+use dfs_namespace::testing::{CLUSTER, TestHash, three_nodes};
+
 use super::*;
-
-pub(super) struct Hash;
-
-impl NameHash for Hash {
-    fn hash(&self, parent: InodeId, name: &[u8]) -> [u8; 16] {
-        let mut hasher = blake3::Hasher::new();
-        hasher.update(&parent.0.to_le_bytes()).update(name);
-        let mut short = [0; 16];
-        short.copy_from_slice(&hasher.finalize().as_bytes()[..16]);
-        short
-    }
-}
 
 /// The group, a mount that holds inodes, and another that does not.
 pub(super) struct World {
     pub(super) state: State<MemoryStore>,
     pub(super) clock: i64,
-    pub(super) held: Held,
+    pub(super) held: HoldTable,
     /// What the mount has open.
     pub(super) opens: OpenSet,
     pub(super) queue: Vec<(Caller, NamespaceOp, Foreseen)>,
@@ -36,11 +26,11 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn new() -> Self {
-        let state = State::open(MemoryStore::default(), Hash, ClusterId([7; 16])).unwrap();
+        let state = State::open(MemoryStore::default(), TestHash, CLUSTER).unwrap();
         let mut world = Self {
             state,
             clock: 1_000,
-            held: Held::default(),
+            held: HoldTable::default(),
             opens: OpenSet::new(),
             queue: Vec::new(),
             mount: SessionId(0),
@@ -52,13 +42,7 @@ impl World {
             top: TOP,
             volume: VolumeId::DEFAULT,
         };
-        let up = |node: u32| ClusterEvent::NodeUp {
-            node: StorageId(node),
-            incarnation: Incarnation(1),
-            store: StoreId::default(),
-            address: ([127, 0, 0, 1], 7_000 + node as u16).into(),
-        };
-        world.submit(CommandKind::Cluster(vec![up(1), up(2), up(3)]));
+        world.submit(three_nodes());
         world.mount = world.session();
         world.other = world.session();
         world.begin(100);

@@ -9,14 +9,14 @@ use dfs_common::wire::lease::{LeasedAnswer, LeasedRequest};
 use dfs_common::wire::meta::{ChangeRequest, MetaRequest, MetaResponse, Shown};
 use dfs_common::wire::namespace::{Attributes, Caller, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead};
 use dfs_common::{ErrorCode, Hold, HoldEpoch, Result, SessionId};
-use dfs_lease::Changed;
+use dfs_lease::ChangeOutcome;
 use dfs_net::BoxFuture;
 use tokio::time::Instant;
 
 use super::{LOCKS_RECALLED, SYSTEM, Session, Turn};
 use crate::leader::Answer;
 use crate::leader::unexpected;
-use crate::meta::ahead::{End, Leaving, Terms};
+use crate::meta::ahead::{DepartureGuard, End, Terms};
 use crate::meta::describe::describe;
 use crate::meta::reason::Reason;
 
@@ -152,7 +152,7 @@ impl Session {
     }
 
     /// See [`Ahead::leave`](crate::meta::ahead::Ahead::leave).
-    fn leave(&self, op: &NamespaceOp) -> Leaving<'_> {
+    fn leave(&self, op: &NamespaceOp) -> DepartureGuard<'_> {
         let moves_directories = matches!(op, NamespaceOp::Rmdir { .. } | NamespaceOp::Rename { .. });
         let names = op.names().filter(|_| moves_directories);
         let known: Vec<_> = names
@@ -178,15 +178,7 @@ impl Session {
             }
             .into());
         }
-        let request = MetaRequest::Change(ChangeRequest {
-            session,
-            sequence: turn.number,
-            answered_below: turn.answered_below(),
-            caller: SYSTEM,
-            op: op.clone(),
-            hold: None,
-            shown: None,
-        });
+        let request = MetaRequest::Change(self.request(&turn, SYSTEM, &op, (None, None)));
         // The leader may have to wait for another mount first.
         let patience = match op {
             NamespaceOp::Lock { .. } => LOCKS_RECALLED,
@@ -288,7 +280,7 @@ impl Session {
         within: Option<Hold>,
         caller: Caller,
         mut op: NamespaceOp,
-        mut leaving: Leaving<'_>,
+        mut leaving: DepartureGuard<'_>,
         deadline: Instant,
     ) -> Result<NamespaceChange> {
         loop {
@@ -331,7 +323,7 @@ impl Session {
                         sending.answered(&op, &change, list);
                     }
                     if let Some((grant, touched)) = &leased {
-                        progress.changed(Changed {
+                        progress.changed(ChangeOutcome {
                             change: &change,
                             present: &present,
                             touched,

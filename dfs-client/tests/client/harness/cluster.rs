@@ -5,6 +5,7 @@
 //! revived by a node that lost power has lost mutations that no sync covered.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -95,6 +96,12 @@ pub struct Cluster {
 impl Cluster {
     /// Must be called in a runtime with paused time.
     pub fn start(seed: u64, servers: Servers, keeps_log: bool) -> Arc<Self> {
+        let addresses = (1..=NODES).map(|node| ([127, 0, 0, 1], 7_000 + node as u16).into());
+        Self::start_at(addresses.collect(), seed, servers, keeps_log)
+    }
+
+    /// With one storage node for each address.
+    pub fn start_at(addresses: Vec<SocketAddr>, seed: u64, servers: Servers, keeps_log: bool) -> Arc<Self> {
         let commit_time = Duration::from_millis(Dice::new(!seed).below(2));
         let cluster = Arc::new_cyclic(|cluster| {
             let service = SoloService::start(CLUSTER, Arc::new(ToNodes(cluster.clone())), commit_time).unwrap();
@@ -115,7 +122,10 @@ impl Cluster {
                 runtime: tokio::runtime::Handle::current(),
             }
         });
-        let nodes = (1..=NODES).map(|node| up(StorageId(node), Incarnation(1))).collect();
+        let nodes = (1..)
+            .zip(addresses)
+            .map(|(node, at)| up(StorageId(node), Incarnation(1), at))
+            .collect();
         cluster.submit(CommandKind::Cluster(nodes));
         tokio::spawn(Arc::clone(&cluster).coordinate());
         cluster
@@ -202,12 +212,7 @@ impl Cluster {
         let (cluster, nodes) = (Arc::clone(self), nodes.to_vec());
         tokio::spawn(async move {
             tokio::time::sleep(Duration::from_millis(notice_ms)).await;
-            let incarnation = |node| cluster.state.routing().nodes[&node].incarnation;
-            let down = nodes.iter().map(|&node| ClusterEvent::NodeDown {
-                node,
-                incarnation: incarnation(node),
-            });
-            cluster.submit(CommandKind::Cluster(down.collect()));
+            cluster.note_down(&nodes);
             tokio::time::sleep(Duration::from_millis(back_ms)).await;
             let mut order = nodes;
             while !order.is_empty() {
@@ -216,12 +221,31 @@ impl Cluster {
                     (dice.below(order.len() as u64) as usize, dice.between(1, 80))
                 };
                 let node = order.swap_remove(at);
-                let next = incarnation(node).next();
-                cluster.submit(CommandKind::Cluster(vec![up(node, next)]));
+                cluster.note_up(node);
                 cluster.inner().down.remove(&node);
                 tokio::time::sleep(Duration::from_millis(pause_ms)).await;
             }
         });
+    }
+
+    /// The group takes these nodes out of their chains.
+    pub fn note_down(&self, nodes: &[StorageId]) {
+        let table = self.state.routing();
+        let down = nodes.iter().map(|&node| ClusterEvent::NodeDown {
+            node,
+            incarnation: table.nodes[&node].incarnation,
+        });
+        self.submit(CommandKind::Cluster(down.collect()));
+    }
+
+    /// The group hears that the node has started again.
+    pub fn note_up(&self, node: StorageId) {
+        let known = &self.state.routing().nodes[&node];
+        self.submit(CommandKind::Cluster(vec![up(
+            node,
+            known.incarnation.next(),
+            known.address,
+        )]));
     }
 
     /// Whether every chain has all its members back.
@@ -519,12 +543,12 @@ fn describe(info: &ChainInfo) -> String {
     )
 }
 
-fn up(node: StorageId, incarnation: Incarnation) -> ClusterEvent {
+fn up(node: StorageId, incarnation: Incarnation, address: SocketAddr) -> ClusterEvent {
     ClusterEvent::NodeUp {
         node,
         incarnation,
         store: StoreId::default(),
-        address: ([127, 0, 0, 1], 7_000 + node.0 as u16).into(),
+        address,
     }
 }
 

@@ -8,6 +8,7 @@
 //! - `cluster`: storage nodes, chains and their faults; `group`: their link to the real metadata
 //!   service;
 //! - `wire`: the connection from one mount to the servers: delay, loss, cut cables, a killed mount;
+//! - `served`: the same cluster behind QUIC, in real time; `filter`: what tests change on that way;
 //! - `program`: steps and their generator; `run`: runs a program on mounts; `shrink`: reduces a
 //!   failing program;
 //! - `model`: what POSIX and docs/concepts/semantics.md allow.
@@ -23,10 +24,12 @@
 
 pub mod cluster;
 pub mod dice;
+pub mod filter;
 pub mod group;
 pub mod model;
 pub mod program;
 pub mod run;
+pub mod served;
 pub mod shrink;
 pub mod storage;
 pub mod tenant;

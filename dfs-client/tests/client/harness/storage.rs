@@ -26,8 +26,8 @@ struct Block {
     data: Bytes,
 }
 
-#[derive(Debug, Default)]
-struct Chunk {
+#[derive(Clone, Debug, Default)]
+pub struct Chunk {
     version: ChunkVersion,
     cut: CutEpoch,
     /// The last mutation that removed blocks.
@@ -50,7 +50,7 @@ struct Undo {
 /// See the module.
 #[derive(Debug, Default)]
 pub struct ChainData {
-    chunks: BTreeMap<ChunkId, Chunk>,
+    pub chunks: BTreeMap<ChunkId, Chunk>,
     unsynced: VecDeque<Undo>,
     /// Number of mutations that are on disk.
     synced: u64,
@@ -110,6 +110,12 @@ impl ChainData {
         self.unsynced.clear();
         self.losses += u64::from(lost > 0);
         lost
+    }
+
+    pub fn remembers(&self, request: &MutateRequest) -> bool {
+        self.chunks
+            .get(&request.chunk)
+            .is_some_and(|it| it.remembered.contains_key(&request.id))
     }
 
     pub fn unsynced(&self) -> u64 {
@@ -255,6 +261,16 @@ impl ChainData {
 }
 
 impl Chunk {
+    /// A copy with only these runs of blocks.
+    pub fn part(&self, runs: &[(BlockIndex, u32)]) -> Self {
+        let mut part = self.clone();
+        part.blocks.retain(|at, _| {
+            runs.iter()
+                .any(|(first, count)| (first.0..first.0 + count).contains(at))
+        });
+        part
+    }
+
     fn write(
         &mut self,
         version: ChunkVersion,

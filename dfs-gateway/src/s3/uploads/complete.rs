@@ -13,9 +13,9 @@ use s3s::dto::{CompleteMultipartUploadInput, CompleteMultipartUploadOutput, Comp
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::state::{self, DATA, Description, PART_MIN_BYTES, Part, Place, Upload, own_name};
-use crate::s3::bucket::{Bucket, Publication};
+use crate::s3::bucket::{Bucket, Object, Publication};
 use crate::s3::checksum::{Checksum, with_checksum};
-use crate::s3::encryption::Keyed;
+use crate::s3::encryption::CipherContext;
 use crate::s3::error::OrS3;
 use crate::s3::key::{Key, name};
 use crate::s3::record::{self, Digests, Record};
@@ -54,7 +54,11 @@ fn stated_checksum(part: &CompletedPart) -> Option<&String> {
     .next()
 }
 
-fn chosen(listed: &[CompletedPart], stored: &BTreeMap<u32, Option<Part>>, keyed: &Keyed) -> S3Result<Vec<(u32, Part)>> {
+fn chosen(
+    listed: &[CompletedPart],
+    stored: &BTreeMap<u32, Option<Part>>,
+    keyed: &CipherContext,
+) -> S3Result<Vec<(u32, Part)>> {
     let cipher = if keyed.has_key() { keyed.cipher()? } else { None };
     let is_masked = keyed.sealed().is_some() && cipher.is_none();
     if !listed.is_sorted_by(|one, next| one.part_number < next.part_number) {
@@ -155,15 +159,7 @@ fn output(input: &CompleteMultipartUploadInput, digests: &Digests) -> CompleteMu
 /// The file of the upload that can become the object, if there is one.
 fn whole_file(parts: &[(u32, Part)], stored: usize, size: Option<u64>) -> Option<String> {
     match parts {
-        [
-            (
-                number,
-                Part {
-                    place: Place::Own | Place::Repeated,
-                    ..
-                },
-            ),
-        ] => Some(own_name(*number)),
+        [(number, part)] if matches!(part.place, Place::Own | Place::Repeated) => Some(own_name(*number)),
         _ => (stored == parts.len() && fits_data(parts, size)).then(|| DATA.to_owned()),
     }
 }
@@ -177,7 +173,7 @@ async fn completed_before(
     let object = bucket.find(key).await?;
     let digests = object
         .as_ref()
-        .and_then(|it| it.record.digests_of(&it.attributes))
+        .and_then(Object::digests)
         .filter(|it| it.upload.as_ref() == Some(&input.upload_id));
     digests
         .map(|digests| output(input, digests))
@@ -190,7 +186,7 @@ fn content(
     listed: &[CompletedPart],
     stored: &BTreeMap<u32, Option<Part>>,
     headers: &HeaderMap,
-) -> S3Result<(Vec<(u32, Part)>, Keyed)> {
+) -> S3Result<(Vec<(u32, Part)>, CipherContext)> {
     let keyed = upload.keyed(headers)?;
     if upload.description.algorithm.is_some() {
         keyed.cipher()?;
@@ -287,14 +283,10 @@ impl Completion {
     async fn copy(&self, (number, part): &(u32, Part), staged: &mut Staged) -> S3Result<()> {
         let (inode, start) = match part.place {
             Place::Data(offset) => (self.upload.data.inode, offset),
-            _ => (
-                self.bucket
-                    .client()
-                    .child(self.upload.inode, &name(&own_name(*number))?)
-                    .await
-                    .or_s3()?,
-                0,
-            ),
+            Place::Own | Place::Repeated => {
+                let own = name(&own_name(*number))?;
+                (self.bucket.client().child(self.upload.inode, &own).await.or_s3()?, 0)
+            }
         };
         let source = Source::open(&self.bucket.visitor, inode).await.or_s3()?;
         source

@@ -20,7 +20,7 @@ use std::time::SystemTime;
 
 use dfs_common::ValidName;
 use dfs_common::wire::namespace::{Attributes, FileKind, NewMode};
-use dfs_common::wire::transaction::{Action, Atomic, Content};
+use dfs_common::wire::transaction::{Action, Content};
 use s3s::dto::{
     CreateMultipartUploadInput, CreateMultipartUploadOutput, Initiator, ListMultipartUploadsInput,
     ListMultipartUploadsOutput, MultipartUpload,
@@ -30,59 +30,31 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 pub(super) use self::complete::complete;
 pub(super) use self::parts::{copy_part, list_parts, put_part};
 use self::state::{DATA, Description, Upload};
-use super::bucket::{Bucket, step};
+use super::bucket::{Bucket, put_content, set_xattr, step};
 use super::checksum::Algorithm;
-use super::encryption::Keyed;
+use super::encryption::CipherContext;
 use super::error::OrS3;
 use super::key::{Key, name};
 use super::listing::{PAGE_MAX, Query};
 use super::lists::Encoding;
 use super::record::{IMPLICIT, Record, time};
 use super::transfer::CALLER;
+use crate::edge::unix_seconds;
 
 /// An upload without a new part for this long is removed when its user begins another.
 const ABANDONED_SECONDS: i64 = 7 * 86_400;
 
 async fn make_directory(bucket: &Bucket, id: &str, description: &Description) -> S3Result<()> {
     let path = [state::home(bucket)?, name(id)?, name(DATA)?];
-    let (data, private) = (
-        bucket.client().stage(CALLER, bucket.inode).await.or_s3()?,
-        NewMode::from(0o700),
-    );
+    let data = bucket.client().stage(CALLER, bucket.inode).await.or_s3()?;
+    let (mode, mark) = (NewMode::from(0o700), IMPLICIT.to_vec());
     let steps = vec![
-        step(
-            &path[..1],
-            Action::MkdirIfMissing {
-                mode: private,
-                mark: IMPLICIT.to_vec(),
-            },
-        ),
-        step(&path[..2], Action::Mkdir(private)),
-        step(
-            &path[..2],
-            Action::SetXattr {
-                name: state::DESCRIPTION.to_vec(),
-                value: serde_json::to_vec(description).ok(),
-            },
-        ),
-        step(
-            &path,
-            Action::Put {
-                content: Content::Staged(data.inode()),
-                length_bytes: 0,
-                mode: 0o600.into(),
-            },
-        ),
+        step(&path[..1], Action::MkdirIfMissing { mode, mark }),
+        step(&path[..2], Action::Mkdir(mode)),
+        set_xattr(&path[..2], state::DESCRIPTION, serde_json::to_vec(description).ok()),
+        put_content(&path, Content::Staged(data.inode()), 0, 0o600.into()),
     ];
-    let commit = bucket.client().commit(
-        CALLER,
-        Atomic {
-            root: bucket.inode,
-            steps,
-            ..Atomic::default()
-        },
-        &[&data],
-    );
+    let commit = bucket.commit_staged(Vec::new(), steps, &[&data]);
     commit.await.or_s3()
 }
 
@@ -97,11 +69,7 @@ pub(super) async fn create(
             "A key that ends with a slash is a directory, and has no content"
         ));
     }
-    let algorithm = input
-        .checksum_algorithm
-        .as_ref()
-        .map(|it| Algorithm::named(it.as_str()))
-        .transpose()?;
+    let algorithm = Algorithm::asked_for(input.checksum_algorithm.as_ref())?;
     let is_combined = input
         .checksum_type
         .as_ref()
@@ -111,7 +79,7 @@ pub(super) async fn create(
     if is_combined && algorithm.and_then(Algorithm::crc).is_none() {
         return Err(s3_error!(InvalidRequest, "FULL_OBJECT needs a CRC as its algorithm"));
     }
-    let keyed = Keyed::wanted(bucket, &request.headers).await?;
+    let keyed = CipherContext::wanted(bucket, &request.headers).await?;
     let description = Description {
         key: input.key.clone(),
         record: Record {
@@ -143,7 +111,7 @@ pub(super) async fn create(
 /// The directories of the caller's uploads, by their ids.
 async fn directories(bucket: &Bucket) -> S3Result<BTreeMap<ValidName, Attributes>> {
     let (client, mut all, mut cookie) = (bucket.client(), BTreeMap::new(), 0);
-    let Some(inode) = client.child(bucket.inode, &state::home(bucket)?).await.if_there()? else {
+    let Some(inode) = bucket.child(bucket.inode, &state::home(bucket)?).await? else {
         return Ok(all);
     };
     while let Some((entries, is_last)) = client.read_directory(inode, cookie, 1_000).await.if_there()? {
@@ -162,11 +130,7 @@ async fn directories(bucket: &Bucket) -> S3Result<BTreeMap<ValidName, Attributes
 }
 
 async fn remove_abandoned(bucket: &Bucket) -> S3Result<()> {
-    let now = SystemTime::UNIX_EPOCH
-        .elapsed()
-        .unwrap_or_default()
-        .as_secs()
-        .cast_signed();
+    let now = unix_seconds();
     for (id, found) in directories(bucket).await? {
         if now - found.mtime.to_parts().0 > ABANDONED_SECONDS {
             let _ = state::remove(bucket, [state::home(bucket)?, id], found.inode).await;
@@ -208,13 +172,8 @@ pub(super) async fn list(bucket: &Bucket, input: ListMultipartUploadsInput) -> S
     let mut all = BTreeMap::new();
     for (id, found) in directories(bucket).await? {
         let id = String::from_utf8_lossy(id.as_bytes()).into_owned();
-        let Some(Upload {
-            description: Description { key, .. },
-            ..
-        }) = Upload::open(bucket, &id)
-            .await?
-            .filter(|it| it.description.key.starts_with(query.prefix))
-        else {
+        let key = Upload::open(bucket, &id).await?.map(|it| it.description.key);
+        let Some(key) = key.filter(|key| key.starts_with(query.prefix)) else {
             continue;
         };
         let (key, id) = query

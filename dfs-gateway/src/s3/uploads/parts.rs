@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use dfs_client::staged::Staged;
 use dfs_common::units::BLOCK_SIZE_BYTES;
-use dfs_common::wire::transaction::{Action, Atomic, Content};
+use dfs_common::wire::transaction::{Action, Content};
 use dfs_common::{ErrorCode, Timestamp};
 use s3s::dto::{
     self, CopyPartResult, ETag, Initiator, ListPartsInput, ListPartsOutput, UploadPartCopyInput, UploadPartCopyOutput,
@@ -13,15 +13,16 @@ use s3s::dto::{
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::state::{DATA, PART_MIN_BYTES, Part, Place, SIZE, Upload, own_name, part_name};
-use crate::s3::bucket::{ATTEMPTS, Bucket, step};
+use crate::edge::unix_seconds;
+use crate::s3::bucket::{ATTEMPTS, Bucket, put_content, step};
 use crate::s3::checksum::with_checksum;
-use crate::s3::encryption::Keyed;
+use crate::s3::encryption::CipherContext;
 use crate::s3::error::{OrS3, is_gone, keeps_changing};
 use crate::s3::key::name;
 use crate::s3::listing::PAGE_MAX;
 use crate::s3::reads::Conditions;
 use crate::s3::record::{Digests, Encryption, time};
-use crate::s3::transfer::{self, BODY_MAX_BYTES, CALLER, Hashing};
+use crate::s3::transfer::{self, BODY_MAX_BYTES, CALLER, Digester};
 use crate::s3::writes::open_source;
 
 const PARTS_MAX: u32 = 10_000;
@@ -30,7 +31,7 @@ const PARTS_MAX: u32 = 10_000;
 const AHEAD_MAX: u64 = 256;
 
 /// A part that is being written.
-struct Writing {
+struct OpenPart {
     number: u32,
     place: Place,
     size: u64,
@@ -61,13 +62,10 @@ async fn claim(bucket: &Bucket, upload: &Upload, number: u32, length: u64) -> S3
                     .map_or(Place::Own, |(at, _)| Place::Data(at)));
             }
             Err(error) if error.code == ErrorCode::ConditionFailed => {
-                let client = bucket.client();
-                client
-                    .child(upload.inode, &name(DATA)?)
-                    .await
-                    .if_there()?
-                    .ok_or_else(|| s3_error!(NoSuchUpload))?;
-                if client.child(upload.inode, &name(&part)?).await.if_there()?.is_some() {
+                if bucket.child(upload.inode, &name(DATA)?).await?.is_none() {
+                    return Err(s3_error!(NoSuchUpload));
+                }
+                if bucket.child(upload.inode, &name(&part)?).await?.is_some() {
                     return Ok(Place::Repeated);
                 }
             }
@@ -77,7 +75,7 @@ async fn claim(bucket: &Bucket, upload: &Upload, number: u32, length: u64) -> S3
     Err(keeps_changing())
 }
 
-async fn begin(bucket: &Bucket, upload: &Upload, number: i32, size: u64) -> S3Result<Writing> {
+async fn begin(bucket: &Bucket, upload: &Upload, number: i32, size: u64) -> S3Result<OpenPart> {
     let number = u32::try_from(number).ok().filter(|it| (1..=PARTS_MAX).contains(it));
     let number = number.ok_or_else(|| {
         s3_error!(
@@ -96,7 +94,7 @@ async fn begin(bucket: &Bucket, upload: &Upload, number: i32, size: u64) -> S3Re
         Place::Repeated => getrandom::u64().map_err(|_| s3_error!(InternalError))? | 1 << 63,
         _ => number.into(),
     };
-    Ok(Writing {
+    Ok(OpenPart {
         number,
         nonce,
         place,
@@ -108,69 +106,38 @@ async fn begin(bucket: &Bucket, upload: &Upload, number: i32, size: u64) -> S3Re
 async fn finish(
     bucket: &Bucket,
     upload: &Upload,
-    Writing {
-        number,
-        place,
-        size,
-        nonce,
-        staged,
-    }: Writing,
+    writing: OpenPart,
     digests: &Digests,
-    keyed: &Keyed,
+    keyed: &CipherContext,
 ) -> S3Result<()> {
-    let now = SystemTime::UNIX_EPOCH
-        .elapsed()
-        .unwrap_or_default()
-        .as_secs()
-        .cast_signed();
     let part = Part {
-        place,
-        size,
+        place: writing.place,
+        size: writing.size,
         etag: digests.etag.clone(),
         checksum: match keyed.cipher()? {
-            Some(cipher) => digests.checksum.as_ref().map(|it| cipher.mask(nonce, it)),
+            Some(cipher) => digests.checksum.as_ref().map(|it| cipher.mask(writing.nonce, it)),
             None => digests.checksum.clone(),
         },
-        time: Timestamp::from_parts(now, 0),
-        nonce,
+        time: Timestamp::from_parts(unix_seconds(), 0),
+        nonce: writing.nonce,
     };
+    let (number, staged) = (writing.number, &writing.staged);
     let (path, own) = (upload.entry(&part_name(number))?, upload.entry(&own_name(number))?);
-    let mut steps = match place {
-        Place::Data(_) => vec![step(
-            &upload.entry(DATA)?,
-            Action::Extend {
-                length_bytes: staged.end(),
-            },
-        )],
-        _ => vec![step(
-            &own,
-            Action::Put {
-                content: Content::Staged(staged.inode()),
-                length_bytes: size,
-                mode: 0o600.into(),
-            },
-        )],
+    let content = match part.place {
+        Place::Data(_) => {
+            let length_bytes = staged.end();
+            step(&upload.entry(DATA)?, Action::Extend { length_bytes })
+        }
+        _ => put_content(&own, Content::Staged(staged.inode()), part.size, 0o600.into()),
     };
-    steps.extend([
+    let target = serde_json::to_vec(&part).unwrap_or_default();
+    let steps = vec![
+        content,
         step(&path, Action::Remove),
-        step(
-            &path,
-            Action::Symlink {
-                target: serde_json::to_vec(&part).unwrap_or_default(),
-            },
-        ),
-    ]);
+        step(&path, Action::Symlink { target }),
+    ];
     let guards = vec![upload.is_at(DATA, Some(upload.data.inode))?];
-    let commit = bucket.client().commit(
-        CALLER,
-        Atomic {
-            root: bucket.inode,
-            guards,
-            steps,
-            ..Atomic::default()
-        },
-        &[&staged],
-    );
+    let commit = bucket.commit_staged(guards, steps, &[staged]);
     match commit.await {
         Err(error) if error.code == ErrorCode::ConditionFailed || is_gone(&error) => Err(s3_error!(NoSuchUpload)),
         done => done.or_s3(),
@@ -245,7 +212,7 @@ pub(crate) async fn copy_part(
     }
     let mut writing = begin(bucket, &upload, input.part_number, range.end - range.start).await?;
     let keyed = keyed.of_parts([(writing.size, writing.nonce)]);
-    let mut hashing = Hashing::new(upload.description.algorithm, keyed.cipher()?);
+    let mut hashing = Digester::new(upload.description.algorithm, keyed.cipher()?);
     if let Some(source) = source {
         source
             .copy(range, &mut writing.staged, Some(&mut hashing))

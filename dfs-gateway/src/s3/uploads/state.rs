@@ -9,13 +9,13 @@ use hyper::HeaderMap;
 use s3s::{S3Result, s3_error};
 use serde::{Deserialize, Serialize};
 
-use crate::s3::bucket::{Bucket, step};
+use crate::s3::bucket::{Bucket, prune, step};
 use crate::s3::checksum::{Algorithm, Checksum};
 use crate::s3::customer::OWN;
-use crate::s3::encryption::Keyed;
+use crate::s3::encryption::CipherContext;
 use crate::s3::error::OrS3;
 use crate::s3::key::{UPLOADS, name};
-use crate::s3::record::{IMPLICIT, Record};
+use crate::s3::record::Record;
 use crate::s3::settings::setting;
 
 pub(super) const DESCRIPTION: &[u8] = b"user.s3.upload";
@@ -97,7 +97,7 @@ impl Upload {
     pub(super) async fn open(bucket: &Bucket, id: &str) -> S3Result<Option<Self>> {
         let Ok(id) = name(id) else { return Ok(None) };
         let (client, path) = (bucket.client(), [home(bucket)?, id]);
-        let Some((inode, 2)) = bucket.walk(&path).await.if_there()? else {
+        let Some(inode) = bucket.resolve(&path).await? else {
             return Ok(None);
         };
         // Another user could have made the directory, to read the parts.
@@ -120,8 +120,8 @@ impl Upload {
             .ok_or_else(|| s3_error!(NoSuchUpload))
     }
 
-    pub(super) fn keyed(&self, headers: &HeaderMap) -> S3Result<Keyed> {
-        Keyed::stored(self.description.record.encryption.as_ref(), headers, OWN)
+    pub(super) fn keyed(&self, headers: &HeaderMap) -> S3Result<CipherContext> {
+        CipherContext::stored(self.description.record.encryption.as_ref(), headers, OWN)
     }
 
     pub(super) fn entry(&self, text: &str) -> S3Result<Vec<ValidName>> {
@@ -137,7 +137,7 @@ impl Upload {
     }
 
     pub(super) async fn size(&self, bucket: &Bucket) -> S3Result<Option<u64>> {
-        let Some(link) = bucket.client().child(self.inode, &name(SIZE)?).await.if_there()? else {
+        let Some(link) = bucket.child(self.inode, &name(SIZE)?).await? else {
             return Ok(None);
         };
         Ok(serde_json::from_slice(&bucket.client().readlink(link).await.or_s3()?).ok())
@@ -178,15 +178,7 @@ pub(super) async fn remove(bucket: &Bucket, path: [ValidName; 2], inode: InodeId
             .into_iter()
             .map(|entry| step(&[&path[..], &[entry.name]].concat(), Action::RemoveIfThere))
             .collect();
-        steps.extend([
-            step(&path, Action::Rmdir),
-            step(
-                &path[..1],
-                Action::Prune {
-                    mark: IMPLICIT.to_vec(),
-                },
-            ),
-        ]);
+        steps.extend([step(&path, Action::Rmdir), prune(&path[..1])]);
         let mut outcome = Ok(());
         for steps in steps.chunks(STEPS_MAX / 4) {
             outcome = bucket.commit(Vec::new(), steps.to_vec()).await;

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use dfs_common::wire::meta::MetaResponse;
-use dfs_common::{ErrorCode, NodeName, Reason, Result, Role};
+use dfs_common::{NodeName, Result, Role};
 use dfs_crypto::PeerIdentity;
 use dfs_namespace::command::{CommandKind, Outcome};
 use dfs_net::Endpoint;
@@ -33,14 +33,10 @@ enum Refusal {
     Invalid(String),
 }
 
-impl Reason for Refusal {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::Own(_) | Self::Meta | Self::Keys => ErrorCode::InvalidArgument,
-            Self::Invalid(_) => ErrorCode::Unauthorized,
-        }
-    }
-}
+dfs_common::error_code!(Refusal {
+    Own | Meta | Keys => InvalidArgument,
+    Invalid => Unauthorized,
+});
 
 /// Checks the certificate of each request against the applied state.
 #[derive(Debug)]

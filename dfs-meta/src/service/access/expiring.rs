@@ -12,9 +12,9 @@ const IN_USE: Duration = Duration::from_secs(5);
 
 /// For each name, when such a certificate was seen last.
 #[derive(Debug, Default)]
-pub(crate) struct Expiring(BTreeMap<NodeName, Timestamp>);
+pub(crate) struct ExpiringNames(BTreeMap<NodeName, Timestamp>);
 
-impl Expiring {
+impl ExpiringNames {
     pub(crate) fn note(&mut self, peer: &PeerIdentity, now: Timestamp) {
         if !peer.term.is_overdue(now) {
             return;

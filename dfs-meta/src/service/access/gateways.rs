@@ -8,7 +8,7 @@ use dfs_common::wire::gateway::{
     Credential, GATEWAY_DOWN_MS, GATEWAY_HOLDER, GatewayAnswer, GatewayRequest, GatewayStatus, Identity, Proof,
 };
 use dfs_common::wire::meta::MetaResponse;
-use dfs_common::{ErrorCode, HealthCode, Reason, Result};
+use dfs_common::{ErrorCode, HealthCode, Result};
 use dfs_namespace::command::{CommandKind, HealthCommand};
 use dfs_net::BoxFuture;
 use parking_lot::MutexGuard;
@@ -16,7 +16,7 @@ use parking_lot::MutexGuard;
 use super::buckets::Gateways;
 use super::tokens;
 use crate::service::cluster::losses::FIRST_PROTOCOL;
-use crate::service::shared::{Applied, Shared};
+use crate::service::shared::{AppliedState, Shared};
 
 const NAME_MAX_BYTES: usize = 400;
 
@@ -31,14 +31,10 @@ enum Refusal {
     Bound,
 }
 
-impl Reason for Refusal {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::Unknown => ErrorCode::NotFound,
-            Self::Bound => ErrorCode::Unauthorized,
-        }
-    }
-}
+dfs_common::error_code!(Refusal {
+    Unknown => NotFound,
+    Bound => Unauthorized,
+});
 
 pub(crate) fn answer(shared: &Arc<Shared>, request: GatewayRequest) -> BoxFuture<'_, Result<MetaResponse>> {
     Box::pin(async move {
@@ -63,7 +59,7 @@ pub(crate) fn answer(shared: &Arc<Shared>, request: GatewayRequest) -> BoxFuture
                 let _ = record(shared, term).await;
                 GatewayAnswer::Noted
             }
-            GatewayRequest::S3Keys => GatewayAnswer::S3Keys(shared.blocking(Applied::s3_keys).await?),
+            GatewayRequest::S3Keys => GatewayAnswer::S3Keys(shared.blocking(AppliedState::s3_keys).await?),
             GatewayRequest::Limits => GatewayAnswer::Limits(shared.state.rate_limits()?),
         }))
     })

@@ -28,11 +28,11 @@ struct Term {
     number: u64,
     began: Moment,
     served: Moment,
-    reports: BTreeMap<NodeName, Received>,
+    reports: BTreeMap<NodeName, LastCheckIn>,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Received {
+pub(crate) struct LastCheckIn {
     at: Moment,
     pub(crate) check_in: CheckIn,
     pub(crate) clock_ahead_ns: i64,
@@ -44,7 +44,7 @@ pub(crate) struct KeyStatus {
     pub(crate) addresses: Addresses,
     /// `None`: it is silent.
     pub(crate) reports: Vec<(NodeName, Option<KeyReport>)>,
-    pub(crate) recent: Vec<(NodeName, Received)>,
+    pub(crate) recent: Vec<(NodeName, LastCheckIn)>,
     pub(crate) unheard: Vec<NodeName>,
     pub(crate) lacks_service: bool,
 }
@@ -83,7 +83,7 @@ impl KeyReports {
         }
         term.reports.insert(
             server,
-            Received {
+            LastCheckIn {
                 at: now,
                 check_in,
                 clock_ahead_ns,

@@ -10,7 +10,7 @@ use dfs_common::wire::keys::{
 use dfs_common::wire::members::Validity;
 use dfs_common::wire::meta::MetaResponse;
 use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceRead};
-use dfs_common::{ErrorCode, InodeId, MetaId, MetaPlace, NodeName, Reason, Result, SessionId, UserId, VolumeId};
+use dfs_common::{ErrorCode, InodeId, MetaId, MetaPlace, NodeName, Result, SessionId, UserId, VolumeId};
 use dfs_namespace::command::{CommandKind, KeyCommand};
 use dfs_namespace::is_denial;
 use dfs_net::BoxFuture;
@@ -20,7 +20,7 @@ use crate::service::ask::Ask;
 use crate::service::cluster::machines;
 use crate::service::files::namespace;
 use crate::service::request_error::RequestError;
-use crate::service::shared::{Applied, Shared};
+use crate::service::shared::{AppliedState, Shared};
 
 /// A mount hears of new keys with one keep-alive, and confirms them with the next.
 const USERS_PATIENCE_MS: u64 = 5_000;
@@ -41,17 +41,13 @@ enum Refusal {
     TooMany,
 }
 
-impl Reason for Refusal {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::OfAnother { .. } | Self::ByKeyServer(_) => ErrorCode::Unauthorized,
-            Self::NoVolume(_) => ErrorCode::NotFound,
-            Self::Elsewhere(..) => ErrorCode::KeyMisbound,
-            Self::NoRight(..) => ErrorCode::AccessDenied,
-            Self::TooMany => ErrorCode::BadMessage,
-        }
-    }
-}
+dfs_common::error_code!(Refusal {
+    OfAnother | ByKeyServer => Unauthorized,
+    NoVolume => NotFound,
+    Elsewhere => KeyMisbound,
+    NoRight => AccessDenied,
+    TooMany => BadMessage,
+});
 
 pub(crate) fn answer(
     shared: &Arc<Shared>,
@@ -77,7 +73,10 @@ pub(crate) fn answer(
             KeyServerRequest::Revoke(name, it) => return machines::revoke(shared, server, (name, it), time).await,
             KeyServerRequest::Ranges => {
                 shared.consensus.read_barrier().await?;
-                return shared.blocking(Applied::kek_ranges).await.map(KeyServerAnswer::Ranges);
+                return shared
+                    .blocking(AppliedState::kek_ranges)
+                    .await
+                    .map(KeyServerAnswer::Ranges);
             }
             KeyServerRequest::Issue(name) => {
                 shared.consensus.read_barrier().await?;
@@ -146,7 +145,7 @@ async fn check_in(shared: &Shared, server: NodeName, mut said: CheckIn, time: Du
         .as_mut()
         .filter(|lost| lost.values().any(|files| *files == Some(0)))
     {
-        let volumes = shared.blocking(Applied::volumes).await?;
+        let volumes = shared.blocking(AppliedState::volumes).await?;
         let exists = |id: VolumeId| id == VolumeId::DEFAULT || volumes.iter().any(|volume| volume.id == id);
         lost.retain(|&id, files| *files != Some(0) || exists(id));
     }
@@ -183,12 +182,7 @@ async fn check_in(shared: &Shared, server: NodeName, mut said: CheckIn, time: Du
     }
     let (time, mut revoked) = (shared.clock.command_time(), shared.state.revoked()?);
     let routing = Arc::clone(&shared.routing.borrow());
-    revoked.extend(
-        routing
-            .moved
-            .iter()
-            .map(|(&id, place)| (NodeName::from(id), place.issue)),
-    );
+    revoked.extend(routing.moved_issues());
     let meta = routing.meta.clone();
     Ok(KeyServerAnswer::Validity(Validity {
         time,
@@ -196,7 +190,7 @@ async fn check_in(shared: &Shared, server: NodeName, mut said: CheckIn, time: Du
         meta,
         key_servers: shared.state.moved_key_servers()?,
         committed: shared.state.key_log()?,
-        names: machines::names(shared),
+        names: shared.routing.borrow().host_names().collect(),
     }))
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use dfs_common::wire::lease::{LeasedRequest, RecallQuestion, Recalls};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update};
 use dfs_common::wire::namespace::NamespaceOp;
-use dfs_common::{ErrorCode, NodeName, Reason, Result, Role};
+use dfs_common::{NodeName, Result, Role};
 
 use crate::service::shared::Shared;
 
@@ -13,11 +13,7 @@ use crate::service::shared::Shared;
 #[error("this cluster is a standby, and read-only until: dfs backup promote")]
 struct ReadOnly;
 
-impl Reason for ReadOnly {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::ReadOnly
-    }
-}
+dfs_common::error_code!(ReadOnly => ReadOnly);
 
 fn is_read_only(shared: &Shared, peer: NodeName) -> bool {
     peer.role != Role::Admin && shared.state.is_standby()
@@ -38,7 +34,7 @@ pub(crate) fn check(shared: &Shared, peer: NodeName, request: &MetaRequest) -> R
         MetaRequest::Changes(_) | MetaRequest::Hold(_) => true,
         MetaRequest::Update(once) => matches!(
             once.what,
-            Update::KeepBase(_) | Update::EmptyTrash(_) | Update::ResolveConflict { .. }
+            Update::KeepBase(_) | Update::EmptyTrash(_) | Update::Removal(..) | Update::ResolveConflict { .. }
         ),
         _ => false,
     };

@@ -4,9 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::gateway::{GATEWAY_HOLDER, GatewayToken, Proof};
-use dfs_common::{
-    Error, ErrorCode, NodeName, Reason, Result, Role, SessionId, Token, TokenId, TokenRequest, User, UserId,
-};
+use dfs_common::{Error, ErrorCode, NodeName, Result, Role, SessionId, Token, TokenId, TokenRequest, User, UserId};
 use dfs_crypto::token::{Claims, Confirmation, Signer, TokenError, issuer, key_set, verify};
 use dfs_namespace::command::{CommandKind, Outcome};
 use tokio::time::Instant;
@@ -22,11 +20,7 @@ use dfs_common::wire::meta::MetaResponse;
 #[error("token {0} is not signed: it has ended, or somebody else has asked for it")]
 struct NotAsked(TokenId);
 
-impl Reason for NotAsked {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::Unauthorized
-    }
-}
+dfs_common::error_code!(NotAsked => Unauthorized);
 
 /// Verifies a token that its holder shows.
 pub(crate) async fn shown(shared: &Shared, peer: NodeName, text: &str) -> Result<(TokenId, Token)> {
@@ -189,10 +183,7 @@ pub(crate) async fn revoke(shared: &Shared, by: Requester, id: TokenId, time: Du
         id,
         by: UserId::of(by.name),
     };
-    match shared.propose(by.once(command), time).await? {
-        Outcome::Administered(done) => done?,
-        other => return Err(unexpected(&other)),
-    }
+    shared.administer(by.once(command), time).await?;
     users::end_sessions(shared, until).await?;
     Ok(MetaResponse::Administered)
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use dfs_common::wire::callback::CallbackKind;
 use dfs_common::wire::lease::LeasedRequest;
 use dfs_common::wire::meta::{AllowanceRequest, MetaRequest, MetaResponse, Once, Update};
-use dfs_common::{Capability, ErrorCode, Hold, InodeId, NodeName, PrincipalChange, Reason, Result, SessionId, UserId};
+use dfs_common::{Capability, ErrorCode, Hold, InodeId, NodeName, PrincipalChange, Result, SessionId, UserId};
 use dfs_lease::Restriction;
 use dfs_namespace::Obstacle;
 use dfs_namespace::command::{CommandKind, Open, Outcome};
@@ -22,7 +22,7 @@ use crate::service::grants::held_changes;
 use crate::service::properties::properties;
 use crate::service::request_error::RequestError;
 use crate::service::requester::Requester;
-use crate::service::shared::{Applied, Shared, unexpected};
+use crate::service::shared::{AppliedState, Shared, unexpected};
 
 /// How long the checks of one request run before other tasks get the thread. One check may climb a
 /// thousand directories, and the same thread answers heartbeats.
@@ -39,15 +39,11 @@ enum Refusal {
     NoRight { session: SessionId, inode: InodeId },
 }
 
-impl Reason for Refusal {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::OfAnother { .. } => ErrorCode::Unauthorized,
-            Self::Several => ErrorCode::BadMessage,
-            Self::NoRight { .. } => ErrorCode::AccessDenied,
-        }
-    }
-}
+dfs_common::error_code!(Refusal {
+    OfAnother => Unauthorized,
+    Several => BadMessage,
+    NoRight => AccessDenied,
+});
 
 /// Checks that a client asks in a session of its own, and that a user's request cannot disturb
 /// others for nothing: it may make them return leases and holds before the namespace refuses it.
@@ -216,7 +212,10 @@ pub(crate) async fn reserved_capability(shared: &Shared, hold: Hold) -> Result<M
 
 pub(crate) async fn list(shared: &Shared) -> Result<MetaResponse> {
     shared.consensus.read_barrier().await?;
-    shared.blocking(Applied::principals).await.map(MetaResponse::Principals)
+    shared
+        .blocking(AppliedState::principals)
+        .await
+        .map(MetaResponse::Principals)
 }
 
 /// The sessions of a principal that is disabled or removed end before this returns.

@@ -19,12 +19,12 @@ pub(crate) const BATCH_MAX: usize = 64;
 
 #[derive(Debug, Default)]
 pub(crate) struct Denials {
-    waiting: Mutex<Waiting>,
+    waiting: Mutex<Backlog>,
     news: Notify,
 }
 
 #[derive(Debug, Default)]
-struct Waiting {
+struct Backlog {
     denials: Vec<Denial>,
     /// Repeated refusals, and those that did not fit.
     omitted: u64,
@@ -124,7 +124,7 @@ impl Denials {
 
     /// Takes the waiting refusals as a command, and whether the batch was full.
     pub(crate) fn take(&self) -> Option<(CommandKind, bool)> {
-        let Waiting { denials, omitted } = std::mem::take(&mut *self.waiting.lock());
+        let Backlog { denials, omitted } = std::mem::take(&mut *self.waiting.lock());
         let is_full = denials.len() >= BATCH_MAX;
         (!denials.is_empty()).then_some((CommandKind::Denied { denials, omitted }, is_full))
     }

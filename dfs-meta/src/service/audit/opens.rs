@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use dfs_common::{ErrorCode, NodeName, Reason, Result};
+use dfs_common::{NodeName, Result};
 use dfs_namespace::command::Open;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
@@ -17,23 +17,19 @@ const OF_ONE_MAX: usize = 256;
 #[error("too many opens wait for the audit trail")]
 struct TooMany;
 
-impl Reason for TooMany {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::Overloaded
-    }
-}
+dfs_common::error_code!(TooMany => Overloaded);
 
 /// Tells an open whether it is recorded.
 type Answer = oneshot::Sender<Result<()>>;
 
 #[derive(Debug, Default)]
 pub(crate) struct Opens {
-    waiting: Mutex<Waiting>,
+    waiting: Mutex<Backlog>,
     news: Notify,
 }
 
 #[derive(Debug, Default)]
-struct Waiting {
+struct Backlog {
     opens: Vec<(Open, Answer)>,
     counts: BTreeMap<NodeName, usize>,
 }

@@ -10,8 +10,8 @@ use dfs_namespace::command::CommandKind;
 use dfs_net::BoxFuture;
 use tokio::time::Instant;
 
-use crate::service::request_error::RequestError;
-use crate::service::shared::{Applied, Shared};
+use crate::service::request_error::{RequestError, check_items};
+use crate::service::shared::{AppliedState, Shared};
 
 /// Between two checks whether a new checkpoint has arrived here.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
@@ -30,14 +30,7 @@ pub(crate) fn answer(
                 Ok(AuditAnswer::Segments { first, segments })
             }
             AuditRequest::Paths(inodes) => {
-                if inodes.len() > AUDIT_PATHS_MAX {
-                    return Err(RequestError::TooMany {
-                        count: inodes.len(),
-                        what: "inodes",
-                        limit: AUDIT_PATHS_MAX,
-                    }
-                    .into());
-                }
+                check_items("inodes", inodes.len(), AUDIT_PATHS_MAX)?;
                 let paths = shared.blocking(move |state| state.paths_of(&inodes)).await?;
                 Ok(AuditAnswer::Paths(paths))
             }
@@ -88,7 +81,7 @@ pub(crate) async fn sign_last(shared: &Shared) -> Result<Option<(Note, Vec<u8>)>
     let Some(witness) = shared.witness.clone() else {
         return Ok(None);
     };
-    let sign = move |state: &Applied| -> Result<_> {
+    let sign = move |state: &AppliedState| -> Result<_> {
         let Some(next) = state.audit_checkpoint()? else {
             return Ok(None);
         };

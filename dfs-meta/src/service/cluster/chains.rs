@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use crate::service::ask::Ask;
-use crate::service::request_error::RequestError;
+use crate::service::request_error::{RequestError, check_items};
 use crate::service::requester::Requester;
 use crate::service::shared::{Shared, unexpected};
 
@@ -98,14 +98,7 @@ pub(crate) fn reconciled(
 
 /// Finds the files to which chunks belong.
 pub(crate) async fn data_owners(shared: &Shared, data: Vec<DataId>) -> Result<MetaResponse> {
-    if data.len() > DATA_OWNERS_MAX {
-        return Err(RequestError::TooMany {
-            count: data.len(),
-            what: "data ids",
-            limit: DATA_OWNERS_MAX,
-        }
-        .into());
-    }
+    check_items("data ids", data.len(), DATA_OWNERS_MAX)?;
     shared.consensus.read_barrier().await?;
     let owners = shared.blocking(move |state| state.data_owners(&data)).await?;
     Ok(MetaResponse::DataOwners(owners))

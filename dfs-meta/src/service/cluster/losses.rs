@@ -1,7 +1,7 @@
 //! Mounts' reports of changes that they had acknowledged and then lost.
 
 use dfs_common::wire::meta::MetaResponse;
-use dfs_common::{ErrorCode, HealthCode, NodeName, Problem, Reason, Result};
+use dfs_common::{HealthCode, NodeName, Problem, Result};
 use tracing::warn;
 
 use crate::service::shared::Shared;
@@ -17,11 +17,7 @@ const TEXT_MAX_CHARS: usize = 400;
 #[error("the cluster knows {0} only after: dfs upgrade finalize")]
 struct TooEarly(HealthCode);
 
-impl Reason for TooEarly {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::NotSupported
-    }
-}
+dfs_common::error_code!(TooEarly => NotSupported);
 
 /// Checks that every server and program can read this code.
 pub(crate) fn check_known(shared: &Shared, code: HealthCode) -> Result<()> {

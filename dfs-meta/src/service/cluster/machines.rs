@@ -30,25 +30,10 @@ pub(crate) fn moved(shared: &Shared) -> Result<ServerAddresses> {
         .collect())
 }
 
-/// The host names that metadata and key servers have reported.
-pub(crate) fn names(shared: &Shared) -> BTreeMap<NodeName, String> {
-    let routing = shared.routing.borrow();
-    let servers = routing.locations.iter().filter(|(name, _)| name.role != Role::Storage);
-    servers
-        .filter_map(|(&name, location)| Some((name, location.host.clone()?)))
-        .collect()
-}
-
 pub(crate) async fn census(shared: &Arc<Shared>) -> Result<Census> {
     shared.consensus.read_barrier().await?;
     let (status, mut issues) = (status::of_cluster(shared).await?, shared.state.revoked()?);
-    issues.extend(
-        status
-            .routing
-            .moved
-            .iter()
-            .map(|(&id, place)| (NodeName::from(id), place.issue)),
-    );
+    issues.extend(status.routing.moved_issues());
     let mut servers = BTreeMap::new();
     let mut count = |name: NodeName, address, takes_part: bool| {
         // A server has none until the machine that has its place now has reported.
@@ -98,12 +83,14 @@ pub(crate) async fn census(shared: &Arc<Shared>) -> Result<Census> {
     })
 }
 
+fn requester(name: NodeName) -> Requester {
+    let id = crate::service::audit::asker::request_id();
+    Requester { name, id }
+}
+
 /// Repeating it changes nothing.
 pub(crate) async fn succeed(shared: &Shared, asker: NodeName, to: (NodeName, MetaPlace), time: Duration) -> Result<()> {
-    let by = Requester {
-        name: asker,
-        id: crate::service::audit::asker::request_id(),
-    };
+    let by = requester(asker);
     servers::move_server(shared, by, to, IfRunning::Replace, time)
         .await
         .map(drop)
@@ -117,10 +104,7 @@ pub(crate) async fn revoke(
 ) -> Result<KeyServerAnswer> {
     shared.consensus.read_barrier().await?;
     if shared.state.issue_of(name)? <= issue {
-        let by = Requester {
-            name: asker,
-            id: crate::service::audit::asker::request_id(),
-        };
+        let by = requester(asker);
         crate::service::access::certificates::revoke(shared, by, name, time).await?;
     }
     Ok(KeyServerAnswer::Done)

@@ -10,7 +10,7 @@ use dfs_common::{ChainCondition, ChainInfo, Duty, Error, ErrorCode, HealthCode, 
 use dfs_consensus::ConsensusStatus;
 use dfs_metrics::{Reading, Readings};
 
-use super::status::ALIVE_WITHIN_MS;
+use super::status::is_in_touch;
 use crate::service::shared::Shared;
 
 /// A server with more entries to apply is still catching up.
@@ -95,8 +95,7 @@ pub(crate) fn read(shared: &Shared, readings: &mut Readings) {
 
 fn read_cluster(shared: &Shared, engine: &ConsensusStatus, readings: &mut Readings) {
     let routing = shared.routing.borrow().clone();
-    let answers = |id| engine.answered_ms_ago.get(id).is_some_and(|&ms| ms < ALIVE_WITHIN_MS);
-    let silent = routing.meta.keys().filter(|&id| *id != shared.me && !answers(id));
+    let silent = routing.meta.keys().filter(|&&id| !is_in_touch(shared, engine, id));
     let clocks = shared.clock.wrong(shared.me);
     let clock_error_ns = clocks
         .values()

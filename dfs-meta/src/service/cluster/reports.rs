@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use dfs_common::wire::history::{History, Period};
 use dfs_common::wire::observe::{Answer, MountReport, Question, REPORT_MAX_BYTES, Relayed};
-use dfs_common::{ErrorCode, MetaId, NodeName, Reason, Result, SessionId, codec};
+use dfs_common::{MetaId, NodeName, Result, SessionId, codec};
 use dfs_tasks::Shelf;
 use tokio::time::Instant;
 
@@ -21,11 +21,7 @@ const COUNTED_MAX: usize = 1 << 16;
 #[error("{0} reports more than a metadata server keeps")]
 struct TooMuch(NodeName);
 
-impl Reason for TooMuch {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::ArgumentTooBig
-    }
-}
+dfs_common::error_code!(TooMuch => ArgumentTooBig);
 
 #[derive(Debug)]
 pub(crate) struct Reports {

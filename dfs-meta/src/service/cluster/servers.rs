@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use dfs_common::wire::members::Addresses;
 use dfs_common::wire::meta::MetaResponse;
-use dfs_common::{CertificateIssue, ErrorCode, MetaId, MetaPlace, NodeName, Reason, Result, Role};
+use dfs_common::{CertificateIssue, MetaId, MetaPlace, NodeName, Result, Role};
 use tokio::time::Instant;
 use tracing::info;
 
-use super::status::ALIVE_WITHIN_MS;
+use super::status::is_in_touch;
 use crate::service::requester::Requester;
 use crate::service::shared::Shared;
 use dfs_namespace::command::CommandKind;
@@ -40,15 +40,11 @@ enum Refusal {
     Runs(NodeName),
 }
 
-impl Reason for Refusal {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::Unknown(_) => ErrorCode::NotFound,
-            Self::Unconfirmed { .. } => ErrorCode::Unreachable,
-            Self::Runs(_) => ErrorCode::Busy,
-        }
-    }
-}
+dfs_common::error_code!(Refusal {
+    Unknown => NotFound,
+    Unconfirmed => Unreachable,
+    Runs => Busy,
+});
 
 /// Moves a server to another address or, with a higher certificate issue, to another
 /// machine. A replaced machine and its successor must never both vote. So a replacement succeeds
@@ -111,11 +107,8 @@ pub(crate) async fn move_server(
             None => return Ok(MetaResponse::Administered),
             Some(_) if Instant::now() < until => tokio::time::sleep(LOOK_EVERY).await,
             Some(id) => {
-                return Err(Refusal::Unconfirmed {
-                    late: NodeName::new(name.role, id.0),
-                    name,
-                }
-                .into());
+                let late = NodeName::new(name.role, id.0);
+                return Err(Refusal::Unconfirmed { late, name }.into());
             }
         }
     }
@@ -146,11 +139,7 @@ fn runs(shared: &Shared, name: NodeName) -> bool {
             .lock()
             .may_run(engine.leadership.term, shared.clock.now(), name);
     }
-    server == shared.me
-        || engine
-            .answered_ms_ago
-            .get(&server)
-            .is_some_and(|&ms| ms < ALIVE_WITHIN_MS)
+    is_in_touch(shared, &engine, server)
 }
 
 impl Shared {

@@ -16,13 +16,13 @@ use dfs_net::BoxFuture;
 
 use crate::service::access::key_reports::KeyStatus;
 use crate::service::ask::Ask;
-use crate::service::leader::{Configured, SoftStatus};
+use crate::service::leader::{Configurations, SoftStatus};
 use crate::service::shared::{Shared, not_leader};
 use dfs_consensus::SelfReport;
 use dfs_consensus::clocks::is_near;
 
 /// A metadata server counts as alive if it answered within this time.
-pub(crate) const ALIVE_WITHIN_MS: u64 = 2_000;
+const ALIVE_WITHIN_MS: u64 = 2_000;
 
 /// Every session, from the replicated state and from what this leader heard.
 pub(crate) fn sessions(shared: &Shared) -> BoxFuture<'_, Result<MetaResponse>> {
@@ -64,14 +64,9 @@ fn wrong_clocks(shared: &Shared, keys: &KeyStatus, of_sessions: &BTreeMap<Sessio
             ahead_ms: ahead_ns / MS,
         })
         .collect();
-    if !of_sessions.is_empty() {
-        let sessions = shared.state.sessions()?.into_iter();
-        wrong.extend(sessions.filter_map(|info| {
-            Some(WrongClock {
-                ahead_ms: of_sessions.get(&info.session)? / MS,
-                whose: info.label,
-            })
-        }));
+    for (whose, ahead_ns) in labelled(shared, of_sessions)? {
+        let ahead_ms = ahead_ns / MS;
+        wrong.push(WrongClock { whose, ahead_ms });
     }
     wrong.truncate(WRONG_CLOCKS_MAX);
     Ok(wrong)
@@ -81,7 +76,7 @@ fn wrong_clocks(shared: &Shared, keys: &KeyStatus, of_sessions: &BTreeMap<Sessio
 /// server has left.
 fn old_addresses(
     shared: &Shared,
-    configured: &Configured,
+    configured: &Configurations,
     self_reports: &BTreeMap<MetaId, SelfReport>,
     routing: &RoutingTable,
 ) -> Result<Vec<OldAddress>> {
@@ -102,9 +97,8 @@ fn old_addresses(
         .map(|(&session, configured)| (session, stale(configured, routing)))
         .filter(|(_, stale)| !stale.is_empty())
         .collect();
-    if !old.is_empty() {
-        let sessions = shared.state.sessions()?.into_iter();
-        found.extend(sessions.filter_map(|info| Some((info.label, old.get(&info.session)?.clone()))));
+    for (whose, stale) in labelled(shared, &old)? {
+        found.push((whose, stale.clone()));
     }
     let each = found.into_iter().flat_map(|(whose, stale)| {
         stale.into_iter().map(move |server| OldAddress {
@@ -175,39 +169,39 @@ fn panicked(
             })
         })
         .collect();
-    if !soft.panicked_sessions.is_empty() {
-        let all = shared.state.sessions()?.into_iter();
-        found.extend(all.filter_map(|info| {
-            Some(Panicked {
-                panics: soft.panicked_sessions.get(&info.session)?.clone(),
-                whose: format!("mount {}", info.label),
-            })
-        }));
+    for (label, panics) in labelled(shared, &soft.panicked_sessions)? {
+        let (whose, panics) = (format!("mount {label}"), panics.clone());
+        found.push(Panicked { whose, panics });
     }
     found.truncate(PANICKED_MAX);
     Ok(found)
 }
 
 fn keepers(shared: &Shared, sessions: &BTreeMap<SessionId, InodeId>) -> Result<Vec<Keeper>> {
-    if sessions.is_empty() {
-        return Ok(Vec::new());
-    }
-    let all = shared.state.sessions()?.into_iter();
-    let keepers = all.filter_map(|info| {
-        Some(Keeper {
-            inode: *sessions.get(&info.session)?,
-            whose: info.label,
-        })
-    });
-    Ok(keepers.take(KEEPERS_MAX).collect())
+    let keepers = labelled(shared, sessions)?.into_iter().take(KEEPERS_MAX);
+    Ok(keepers.map(|(whose, &inode)| Keeper { whose, inode }).collect())
+}
+
+/// Whether `id` is this server, or has answered it lately.
+pub(super) fn is_in_touch(shared: &Shared, engine: &dfs_consensus::ConsensusStatus, id: MetaId) -> bool {
+    id == shared.me || engine.answered_ms_ago.get(&id).is_some_and(|&ms| ms < ALIVE_WITHIN_MS)
 }
 
 /// A server that catches up is the one fault that the group tolerates: it cannot help to replace a
 /// leader.
 fn is_alive(shared: &Shared, engine: &dfs_consensus::ConsensusStatus, id: MetaId) -> bool {
     let takes_part = engine.self_reports.get(&id).map(|report| !report.joining);
-    engine.answered_ms_ago.get(&id).is_some_and(|&ms| ms < ALIVE_WITHIN_MS)
-        && takes_part.unwrap_or(shared.byzantine.is_none())
+    is_in_touch(shared, engine, id) && takes_part.unwrap_or(shared.byzantine.is_none())
+}
+
+/// The values of the sessions that still exist, each with the label of its session.
+fn labelled<'a, T>(shared: &Shared, values: &'a BTreeMap<SessionId, T>) -> Result<Vec<(String, &'a T)>> {
+    if values.is_empty() {
+        return Ok(Vec::new());
+    }
+    let sessions = shared.state.sessions()?.into_iter();
+    let found = sessions.filter_map(|info| Some((info.label, values.get(&info.session)?)));
+    Ok(found.collect())
 }
 
 /// A leader that has lost its majority keeps its title, and can record no failure any more.

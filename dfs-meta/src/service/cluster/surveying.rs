@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
-use dfs_common::{MetaId, NodeName, RoutingTable};
+use dfs_common::{MetaId, RoutingTable};
 use dfs_namespace::command::ClusterEvent;
 use tracing::{debug, info, warn};
 
-use super::status::ALIVE_WITHIN_MS;
+use super::status::is_in_touch;
 use crate::service::leader::{Leases, Survey};
 use crate::service::shared::Shared;
 
@@ -17,13 +17,8 @@ pub(crate) fn gather(shared: &Shared, survey: &mut Survey, routing: &RoutingTabl
     let (Ok(mut issues), Ok(key_addresses)) = (shared.state.revoked(), shared.key_addresses()) else {
         return;
     };
-    issues.extend(
-        routing
-            .moved
-            .iter()
-            .map(|(&id, place)| (NodeName::from(id), place.issue)),
-    );
-    let answers = |id| id == shared.me || engine.answered_ms_ago.get(&id).is_some_and(|&ms| ms < ALIVE_WITHIN_MS);
+    issues.extend(routing.moved_issues());
+    let answers = |id| is_in_touch(shared, &engine, id);
     let meta = engine.self_reports.iter().filter(|(id, _)| answers(**id));
     let meta = meta.map(|(&id, it)| {
         (

@@ -7,7 +7,7 @@ use std::time::Duration;
 use dfs_common::wire::PROTOCOL_VERSION;
 use dfs_common::wire::meta::MetaResponse;
 use dfs_common::wire::upgrade::{Finalize, Silent, UpgradeRequest, UpgradeStatus};
-use dfs_common::{ErrorCode, NodeName, Reason, Result, Role};
+use dfs_common::{NodeName, Result, Role};
 use dfs_namespace::command::CommandKind;
 use dfs_net::BoxFuture;
 use tokio::time::Instant;
@@ -36,11 +36,7 @@ enum Refusal {
     Silent(String),
 }
 
-impl Reason for Refusal {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::Busy
-    }
-}
+dfs_common::error_code!(Refusal => Busy);
 
 pub(crate) fn answer(
     shared: &Arc<Shared>,
@@ -140,10 +136,7 @@ fn protocols(shared: &Shared) -> Result<BTreeMap<String, Option<u32>>> {
     let callers = callers.map(|(name, caller)| (name, speakers.get(now, caller).map(|it| it.protocol)));
     let (mut all, engine): (BTreeMap<_, _>, _) = (callers.collect(), shared.consensus.status());
     for (&id, &address) in &routing.meta {
-        let answers = engine
-            .answered_ms_ago
-            .get(&id)
-            .is_some_and(|&ms| ms < status::ALIVE_WITHIN_MS);
+        let answers = status::is_in_touch(shared, &engine, id);
         let protocol = if id == shared.me {
             Some(PROTOCOL_VERSION)
         } else {

@@ -25,18 +25,13 @@ pub(crate) async fn keep_base(
     request: BaseRequest,
     time: Duration,
 ) -> Result<MetaResponse> {
-    let (
-        until,
-        BaseRequest {
-            session,
-            source,
-            target,
-            age,
-        },
-    ) = (Instant::now() + time, request);
+    let until = Instant::now() + time;
+    let BaseRequest {
+        source, target, age, ..
+    } = request;
     shared.check_room()?;
     let reads = vec![NamespaceRead::GetAttributes { inode: source }];
-    let MetaResponse::Read(mut answers) = namespace::read(shared, session, reads, time).await? else {
+    let MetaResponse::Read(mut answers) = namespace::read(shared, request.session, reads, time).await? else {
         return Err(ErrorCode::Internal.into());
     };
     let Some(NamespaceAnswer::Attributes(Attributes {

@@ -10,7 +10,7 @@ use dfs_namespace::state::Paths;
 use dfs_net::BoxFuture;
 
 use super::sessions::LABEL_MAX_BYTES;
-use crate::service::request_error::RequestError;
+use crate::service::request_error::check_length;
 use crate::service::shared::Shared;
 
 /// Conflicts in one page.
@@ -33,14 +33,7 @@ pub(crate) fn list(
 }
 
 pub(crate) fn resolution((inode, conflict): (InodeId, ConflictId), how: Resolution, by: String) -> Result<CommandKind> {
-    if by.len() > LABEL_MAX_BYTES {
-        return Err(RequestError::TooLong {
-            what: "a name",
-            bytes: by.len(),
-            limit: LABEL_MAX_BYTES,
-        }
-        .into());
-    }
+    check_length("a name", by.len(), LABEL_MAX_BYTES)?;
     Ok(CommandKind::ResolveConflict {
         inode,
         conflict,

@@ -10,7 +10,7 @@ use dfs_namespace::state::Reader;
 use tokio::time::Instant;
 
 use crate::service::access::tokens;
-use crate::service::request_error::RequestError;
+use crate::service::request_error::check_items;
 use crate::service::shared::Shared;
 
 /// Between two looks for a new record. Waking readers from `apply` would make each command pay for
@@ -66,14 +66,7 @@ pub(crate) async fn usage(
     (peer, token): (NodeName, Option<&str>),
     unread: Vec<Unread>,
 ) -> Result<MetaResponse> {
-    if unread.len() > UNREAD_MAX {
-        return Err(RequestError::TooMany {
-            count: unread.len(),
-            what: "directories",
-            limit: UNREAD_MAX,
-        }
-        .into());
-    }
+    check_items("directories", unread.len(), UNREAD_MAX)?;
     let reader = reader(shared, peer, token).await?;
     shared
         .blocking(move |state| state.usage_below(reader, unread))

@@ -9,13 +9,13 @@ use dfs_common::wire::meta::{AwaitedAnswer, AwaitedLock, ChangeAnswer, ChangeReq
 use dfs_common::wire::namespace::{
     Attributes, FileKind, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead, READS_MAX, SetAccess,
 };
-use dfs_common::{ErrorCode, Hold, InodeId, Reason, Result, SessionId, UserId};
+use dfs_common::{ErrorCode, Hold, InodeId, Result, SessionId, UserId};
 use dfs_lease::ReadMark;
 use dfs_namespace::Obstacle;
 use tokio::time::Instant;
 
 use super::volumes;
-use crate::service::grants::caching::Made;
+use crate::service::grants::caching::ChangeOutcome;
 use crate::service::shared::Shared;
 
 /// A user's request with more reads counts as long: each read may climb a thousand directories.
@@ -38,18 +38,14 @@ enum Refusal {
     Reads(usize),
 }
 
-impl Reason for Refusal {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::NotFirst { .. } => ErrorCode::LockConflict,
-            Self::Deadlock { .. } => ErrorCode::Deadlock,
-            Self::EarlyLink => ErrorCode::NotPermitted,
-            Self::Reads(_) => ErrorCode::InvalidArgument,
-        }
-    }
-}
+dfs_common::error_code!(Refusal {
+    NotFirst => LockConflict,
+    Deadlock => Deadlock,
+    EarlyLink => NotPermitted,
+    Reads => InvalidArgument,
+});
 
-async fn make(shared: &Arc<Shared>, mut change: ChangeRequest, time: Duration) -> Result<Made> {
+async fn make(shared: &Arc<Shared>, mut change: ChangeRequest, time: Duration) -> Result<ChangeOutcome> {
     // A repeated request gets the answer of the change that was already made, even on a full disk.
     if change.op.takes_room()
         && let Err(refused) = shared.check_room()
@@ -146,7 +142,7 @@ fn check_link(shared: &Shared, change: &ChangeRequest) -> Result<()> {
     Ok(())
 }
 
-fn note_new_hold(shared: &Shared, hold: Hold, made: &Made) -> Result<()> {
+fn note_new_hold(shared: &Shared, hold: Hold, made: &ChangeOutcome) -> Result<()> {
     let Ok(NamespaceChange::Entry {
         attributes, held: true, ..
     }) = &made.outcome
@@ -168,7 +164,7 @@ pub(crate) async fn change(shared: &Arc<Shared>, change: ChangeRequest, time: Du
 }
 
 /// The answer to a change, with the attributes that a client would ask for next.
-fn change_answer(shared: &Shared, session: SessionId, made: &Made) -> ChangeAnswer {
+fn change_answer(shared: &Shared, session: SessionId, made: &ChangeOutcome) -> ChangeAnswer {
     let parents = match made.outcome {
         Ok(_) => shared.present(session, &made.affected),
         Err(_) => Vec::new(),

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use tracing::info;
 
 use crate::service::ask::Ask;
-use crate::service::request_error::RequestError;
+use crate::service::request_error::{RequestError, check_length};
 use crate::service::requester::Requester;
 use crate::service::shared::{Shared, unexpected};
 
@@ -37,14 +37,7 @@ pub(crate) async fn open(
     time: Duration,
 ) -> Result<MetaResponse> {
     let peer = by.name;
-    if label.len() > LABEL_MAX_BYTES {
-        return Err(RequestError::TooLong {
-            what: "a session label",
-            bytes: label.len(),
-            limit: LABEL_MAX_BYTES,
-        }
-        .into());
-    }
+    check_length("a session label", label.len(), LABEL_MAX_BYTES)?;
     // Administrators' terminals show it.
     let label = label.replace(char::is_control, "?");
     // Its own first copy may have reached the limit.

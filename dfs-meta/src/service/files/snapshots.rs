@@ -8,7 +8,7 @@ use std::time::Duration;
 use dfs_common::wire::meta::MetaResponse;
 use dfs_common::wire::snapshots::{NewSnapshots, PAUSE_MAX_MS, PauseId, SnapshotAnswer, SnapshotQuery, Unpaused};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
-use dfs_common::{Error, ErrorCode, Reason, Result, SessionId, Snapshot, StorageId, VolumeId};
+use dfs_common::{Error, Result, SessionId, Snapshot, StorageId, VolumeId};
 use dfs_lease::PauseWait;
 use dfs_namespace::command::{CommandKind, Outcome};
 use dfs_net::BoxFuture;
@@ -44,19 +44,15 @@ enum Refusal {
     Queued,
 }
 
-impl Reason for Refusal {
-    fn code(&self) -> ErrorCode {
-        ErrorCode::Busy
-    }
-}
+dfs_common::error_code!(Refusal => Busy);
 
 /// Mounts go on when this is dropped.
-struct Pausing<'a> {
+struct PauseGuard<'a> {
     shared: &'a Shared,
     id: PauseId,
 }
 
-impl Drop for Pausing<'_> {
+impl Drop for PauseGuard<'_> {
     fn drop(&mut self) {
         let _ = self.shared.leases(|table, _| table.end_pause(self.id));
         self.shared.caching.wake();
@@ -131,7 +127,7 @@ impl Shared {
         made(self.propose(confirm, PROPOSE_DEADLINE).await?)
     }
 
-    async fn pause_writers(&self, volumes: BTreeSet<VolumeId>, unpaused: Unpaused) -> Result<Pausing<'_>> {
+    async fn pause_writers(&self, volumes: BTreeSet<VolumeId>, unpaused: Unpaused) -> Result<PauseGuard<'_>> {
         const SILENT: &str = "does not answer; its session ends after a minute of silence, or with: dfs session evict";
         let until = Instant::now() + PATIENCE;
         let silent = self.leases(|table, now_ms| table.silent_writer(now_ms, &volumes))?;
@@ -139,7 +135,7 @@ impl Shared {
             return Err(self.unpaused(session, SILENT));
         }
         let mut changes = self.caching.forgotten.subscribe();
-        let pausing = Pausing {
+        let pausing = PauseGuard {
             shared: self,
             id: self.leases(|table, _| table.begin_pause(volumes))?,
         };

@@ -16,18 +16,12 @@ use dfs_namespace::is_denial;
 use dfs_net::BoxFuture;
 use tokio::time::Instant;
 
-use crate::service::grants::caching::Made;
-use crate::service::request_error::RequestError;
+use crate::service::grants::caching::ChangeOutcome;
+use crate::service::request_error::{RequestError, check_items, check_length};
 use crate::service::shared::{Shared, unexpected};
 
 /// With more guards and steps, a rehearsal would delay the thread that answers heartbeats.
 const SHORT_MAX: usize = 32;
-
-fn check_length(what: &'static str, bytes: usize, limit: usize) -> Result<()> {
-    Ok((bytes <= limit)
-        .then_some(())
-        .ok_or(RequestError::TooLong { what, bytes, limit })?)
-}
 
 /// A refusal goes through the log too, because an earlier copy of the request may have succeeded.
 pub(super) async fn commit(
@@ -35,7 +29,7 @@ pub(super) async fn commit(
     change: &ChangeRequest,
     atomic: &Atomic,
     until: Instant,
-) -> Result<Made> {
+) -> Result<ChangeOutcome> {
     check_length("a transaction", codec::encode(atomic)?.len(), COMMIT_MAX_BYTES)?;
     check_length("a label", atomic.label.as_ref().map_or(0, String::len), LABEL_MAX_BYTES)?;
     let read = atomic.guards.iter().filter_map(|guard| match guard {
@@ -71,15 +65,10 @@ pub(super) async fn commit(
             Outcome::Change(Err(error)) if error.code == ErrorCode::Overloaded => {}
             Outcome::Change(outcome) => {
                 if let Some(number) = atomic.number {
-                    end(
-                        shared,
-                        TransactionId {
-                            session: change.session,
-                            number,
-                        },
-                    );
+                    let session = change.session;
+                    end(shared, TransactionId { session, number });
                 }
-                return Ok(Made {
+                return Ok(ChangeOutcome {
                     outcome,
                     affected: Vec::new(),
                     since: None,
@@ -139,14 +128,7 @@ pub(crate) fn answer(
 async fn claim(shared: &Arc<Shared>, claim: &Claim, time: Duration) -> Result<TransactionAnswer> {
     let until = Instant::now() + time.min(Duration::from_millis(CLAIM_EVERY_MS));
     check_length("a label", claim.label.len(), LABEL_MAX_BYTES)?;
-    if claim.locks.len() > LOCKS_MAX {
-        return Err(RequestError::TooMany {
-            count: claim.locks.len(),
-            what: "locks",
-            limit: LOCKS_MAX,
-        }
-        .into());
-    }
+    check_items("locks", claim.locks.len(), LOCKS_MAX)?;
     let new = shared.transactions.lock().new_locks(claim);
     let mut directories: Vec<_> = new.iter().map(|lock: &LockName| lock.directory).collect();
     directories.dedup();

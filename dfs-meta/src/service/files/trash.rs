@@ -8,7 +8,7 @@ use dfs_namespace::command::CommandKind;
 use dfs_net::BoxFuture;
 use tracing::info;
 
-use crate::service::request_error::RequestError;
+use crate::service::request_error::check_items;
 use crate::service::requester::Requester;
 use crate::service::shared::Shared;
 
@@ -35,14 +35,7 @@ pub(crate) async fn empty(
     entries: Vec<TrashId>,
     time: Duration,
 ) -> Result<MetaResponse> {
-    if entries.len() > TRASH_PAGE_MAX as usize {
-        return Err(RequestError::TooMany {
-            count: entries.len(),
-            what: "entries of the trash",
-            limit: TRASH_PAGE_MAX as usize,
-        }
-        .into());
-    }
+    check_items("entries of the trash", entries.len(), TRASH_PAGE_MAX as usize)?;
     info!(peer = %by.name, entries = entries.len(), "the trash is emptied");
     shared.administer(by.once(CommandKind::EmptyTrash(entries)), time).await
 }

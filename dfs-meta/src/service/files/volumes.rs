@@ -11,9 +11,9 @@ use dfs_namespace::command::{CommandKind, Open, Outcome};
 use tokio::time::Instant;
 use tracing::info;
 
-use crate::service::grants::caching::Made;
+use crate::service::grants::caching::ChangeOutcome;
 use crate::service::requester::Requester;
-use crate::service::shared::{Applied, Shared, unexpected};
+use crate::service::shared::{AppliedState, Shared, unexpected};
 
 /// Has mounts return unused allowances, and removed files go, sooner than they would.
 fn recall_room(shared: &Shared, volume: VolumeId) -> Result<()> {
@@ -25,7 +25,7 @@ fn recall_room(shared: &Shared, volume: VolumeId) -> Result<()> {
 }
 
 /// The same if this change has found no room. Its mount may try again.
-pub(crate) fn recall_room_for(shared: &Shared, made: &Made) -> Result<()> {
+pub(crate) fn recall_room_for(shared: &Shared, made: &ChangeOutcome) -> Result<()> {
     if made
         .outcome
         .as_ref()
@@ -84,7 +84,7 @@ pub(crate) async fn await_inode(shared: &Shared, change: &ChangeRequest, time: D
 
 pub(crate) async fn list(shared: &Shared) -> Result<MetaResponse> {
     shared.consensus.read_barrier().await?;
-    shared.blocking(Applied::volumes).await.map(MetaResponse::Volumes)
+    shared.blocking(AppliedState::volumes).await.map(MetaResponse::Volumes)
 }
 
 pub(crate) async fn quotas(shared: &Shared, volume: VolumeId, after: Option<Account>) -> Result<MetaResponse> {
@@ -169,4 +169,9 @@ pub(crate) async fn set(
         }
     }
     Ok(MetaResponse::Administered)
+}
+
+pub(crate) async fn removals(shared: &Shared) -> Result<MetaResponse> {
+    shared.consensus.read_barrier().await?;
+    Ok(MetaResponse::Removals(shared.state.removals()?))
 }

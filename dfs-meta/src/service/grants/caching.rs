@@ -40,7 +40,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// A change or a read that may take place. Until this is dropped, nobody is granted a lease that
 /// would be in its way.
-pub(crate) struct Claimed {
+pub(crate) struct ClaimGuard {
     shared: Arc<Shared>,
     claim: Option<Claim>,
     /// The change was proposed, and nobody knows whether it is still to be applied.
@@ -48,7 +48,7 @@ pub(crate) struct Claimed {
 }
 
 /// How a change of the namespace ended.
-pub(crate) struct Made {
+pub(crate) struct ChangeOutcome {
     pub(crate) outcome: Result<NamespaceChange>,
     /// Every inode whose names or attributes it affected too.
     pub(crate) affected: Vec<InodeId>,
@@ -56,7 +56,7 @@ pub(crate) struct Made {
     pub(crate) since: Option<ReadMark>,
 }
 
-impl Claimed {
+impl ClaimGuard {
     /// Applies the change that this claim is for, and ends it. See [`LeaseTable::end`].
     pub(crate) async fn propose(mut self, kind: CommandKind, until: Instant) -> Result<(Outcome, Option<ReadMark>)> {
         let left = until.saturating_duration_since(Instant::now());
@@ -66,7 +66,7 @@ impl Claimed {
     }
 }
 
-impl Drop for Claimed {
+impl Drop for ClaimGuard {
     fn drop(&mut self) {
         let Some(claim) = self.claim.take() else { return };
         let shared = Arc::clone(&self.shared);
@@ -183,12 +183,12 @@ impl Shared {
         access: Access,
         inodes: &[InodeId],
         until: Instant,
-    ) -> Result<Claimed> {
+    ) -> Result<ClaimGuard> {
         let claim = self.leases(|table, now_ms| table.begin(now_ms, by, access, inodes.iter().copied()))?;
         if claim.disturbs() {
             self.caching.wake();
         }
-        let claimed = Claimed {
+        let claimed = ClaimGuard {
             shared: Arc::clone(self),
             claim: Some(claim),
             in_doubt: false,
@@ -200,7 +200,7 @@ impl Shared {
     /// Waits until nothing is in the way of this access and `then` has an answer.
     async fn wait<T>(
         &self,
-        claimed: &Claimed,
+        claimed: &ClaimGuard,
         until: Instant,
         then: impl Fn(&mut LeaseTable, u64, &Claim) -> Option<T>,
     ) -> Result<T> {
@@ -275,7 +275,7 @@ impl Shared {
         by: SessionId,
         files: Vec<InodeId>,
         until: Instant,
-    ) -> Result<Option<Claimed>> {
+    ) -> Result<Option<ClaimGuard>> {
         let written = self.leases(|table, _| table.written_by_others(by, files))?;
         if written.is_empty() {
             return Ok(None);
@@ -290,12 +290,10 @@ impl Shared {
             let Ok(NamespaceAnswer::Directory { entries, .. }) = answer else {
                 continue;
             };
-            let files = || {
-                entries
-                    .iter()
-                    .filter(|entry| entry.attributes.kind == FileKind::Regular)
-            };
-            let inodes = files().map(|entry| entry.attributes.inode);
+            let files = entries
+                .iter()
+                .filter(|entry| entry.attributes.kind == FileKind::Regular);
+            let inodes = files.map(|entry| entry.attributes.inode);
             let written: BTreeSet<InodeId> =
                 self.leases(|table, _| table.written_by_others(by, inodes).into_iter().collect())?;
             for entry in entries
@@ -399,7 +397,7 @@ impl Shared {
     }
 
     /// Makes a change of the namespace.
-    pub(crate) async fn change(self: &Arc<Self>, change: ChangeRequest, until: Instant) -> Result<Made> {
+    pub(crate) async fn change(self: &Arc<Self>, change: ChangeRequest, until: Instant) -> Result<ChangeOutcome> {
         let (session, op) = (change.session, change.op.clone());
         let mut affected: Vec<InodeId> = op.parents().chain(op.subject()).collect();
         let named = if op.removes_names() {
@@ -449,7 +447,7 @@ impl Shared {
                 since = since.or(created.then_some(before));
             }
         }
-        Ok(Made {
+        Ok(ChangeOutcome {
             outcome,
             affected,
             since,

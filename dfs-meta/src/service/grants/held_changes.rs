@@ -7,7 +7,7 @@ use std::time::Duration;
 use dfs_common::wire::byzantine::CHANGES_TOGETHER_MAX;
 use dfs_common::wire::meta::{HeldChange, MAX_CHANGES_TOGETHER, MetaResponse, Premise};
 use dfs_common::wire::namespace::NamespaceOp;
-use dfs_common::{ErrorCode, Hold, InodeId, Reason, Result, SessionId};
+use dfs_common::{Hold, InodeId, Result, SessionId};
 use dfs_namespace::command::{CommandKind, Outcome};
 use tokio::time::Instant;
 
@@ -23,14 +23,10 @@ enum Refusal {
     NoRight(SessionId, InodeId),
 }
 
-impl Reason for Refusal {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::TooMany(..) | Self::NotHeld(_) => ErrorCode::BadMessage,
-            Self::NoRight(..) => ErrorCode::AccessDenied,
-        }
-    }
-}
+dfs_common::error_code!(Refusal {
+    TooMany | NotHeld => BadMessage,
+    NoRight => AccessDenied,
+});
 
 fn affected(changes: &[HeldChange]) -> BTreeSet<InodeId> {
     let mut inodes = BTreeSet::new();

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use crate::service::request_error::RequestError;
-use crate::service::shared::{Applied, Shared, unexpected};
+use crate::service::shared::{AppliedState, Shared, unexpected};
 
 pub(crate) async fn reserve(
     shared: &Shared,
@@ -78,7 +78,7 @@ pub(crate) async fn allow_inodes(shared: &Shared, request: InodeRequest, time: D
 }
 
 /// The inodes in the answers to these reads, as their holder would get them.
-fn listed(state: &Applied, holder: SessionId, reads: &[NamespaceRead]) -> Vec<InodeId> {
+fn listed(state: &AppliedState, holder: SessionId, reads: &[NamespaceRead]) -> Vec<InodeId> {
     let answers = state.read(holder, reads, StatFs::default()).unwrap_or_default();
     let described = reads.iter().zip(&answers);
     let inodes = described.flat_map(|(read, answer)| dfs_lease::subjects(read, answer));
@@ -152,7 +152,7 @@ impl Shared {
         let is_entry = reads.iter().all(|read| read.subject() != inode);
         if is_entry && reads.iter().any(NamespaceRead::is_long) {
             let reads = reads.to_vec();
-            let find = move |state: &Applied| state.held_among(hold, &listed(state, hold.session, &reads));
+            let find = move |state: &AppliedState| state.held_among(hold, &listed(state, hold.session, &reads));
             inodes.extend(self.blocking(find).await?.into_iter().filter(|&other| other != inode));
         }
         self.recall_holds(hold, Some((inodes, Access::Read)), until).await

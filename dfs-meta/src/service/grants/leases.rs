@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 /// The table of this server's term, if it leads.
 #[derive(Debug)]
-pub(crate) struct Caching {
+pub(crate) struct TermLeases {
     pub(crate) table: Mutex<Option<LeaseTable>>,
     /// The sessions that wait for a recall. Dropping a sender wakes its session. Locked after
     /// `table`.
@@ -18,7 +18,7 @@ pub(crate) struct Caching {
     pub(crate) forgotten: watch::Sender<u64>,
 }
 
-impl Caching {
+impl TermLeases {
     pub(crate) fn new() -> Self {
         Self {
             table: Mutex::new(None),

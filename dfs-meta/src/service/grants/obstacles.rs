@@ -13,9 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
-use dfs_common::{
-    ChainId, ChainTableId, ChunkIndex, Error, ErrorCode, InodeId, Reason, Result, RetryClass, RoutingTable, SessionId,
-};
+use dfs_common::{ChainId, ChainTableId, ChunkIndex, Error, InodeId, Result, RetryClass, RoutingTable, SessionId};
 use dfs_lease::Access;
 use dfs_tasks::trace;
 use tokio::task::JoinSet;
@@ -44,7 +42,7 @@ const RESERVE: Duration = Duration::from_millis(100);
 
 /// Why an obstacle is still there.
 #[derive(Debug, thiserror::Error)]
-enum Remains {
+enum ObstacleError {
     #[error("session {0} has ended, and not every storage node has heard of it yet: try again")]
     Unfenced(SessionId),
     #[error(
@@ -59,14 +57,10 @@ enum Remains {
     NoTable { inode: InodeId, table: ChainTableId },
 }
 
-impl Reason for Remains {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::Unfenced(_) | Self::LengthUnknown { .. } => ErrorCode::Overloaded,
-            Self::NoTable { .. } => ErrorCode::TooFewReplicas,
-        }
-    }
-}
+dfs_common::error_code!(ObstacleError {
+    Unfenced | LengthUnknown => Overloaded,
+    NoTable => TooFewReplicas,
+});
 
 impl Shared {
     /// Waits until the obstacle is gone.
@@ -100,7 +94,7 @@ impl Shared {
             }
             since = Some(asked);
             if Instant::now() + FENCE_LOOK >= until {
-                return Err(Remains::Unfenced(session).into());
+                return Err(ObstacleError::Unfenced(session).into());
             }
             tokio::time::sleep(FENCE_LOOK).await;
         }
@@ -114,7 +108,7 @@ impl Shared {
             table.map(|table| growing.layout.chains(table).collect())
         };
         let Some(chains) = chains else {
-            return Err(Remains::NoTable {
+            return Err(ObstacleError::NoTable {
                 inode: growing.inode,
                 table: growing.layout.table,
             }
@@ -122,7 +116,7 @@ impl Shared {
         };
         let mut calls = JoinSet::new();
         for chain in chains {
-            let asker = Asker {
+            let asker = EndFinder {
                 routing: self.routing.clone(),
                 storage: Arc::clone(&self.storage),
             };
@@ -160,12 +154,12 @@ impl Shared {
 }
 
 /// Asks one chain where a file ends.
-struct Asker {
+struct EndFinder {
     routing: tokio::sync::watch::Receiver<Arc<RoutingTable>>,
     storage: Arc<dyn crate::service::shared::StorageCaller>,
 }
 
-impl Asker {
+impl EndFinder {
     async fn end_on(
         mut self,
         chain: ChainId,
@@ -186,7 +180,7 @@ impl Asker {
             if error.retry_class() == RetryClass::Fatal || tokio::time::timeout_at(until - RESERVE, wait).await.is_err()
             {
                 // Not a timeout of this server: the client would take a healthy leader for dead.
-                return Err(Remains::LengthUnknown {
+                return Err(ObstacleError::LengthUnknown {
                     inode: growing.inode,
                     chain,
                     error,
@@ -204,13 +198,9 @@ impl Asker {
         from: ChunkIndex,
         time: Duration,
     ) -> Result<Option<(ChunkIndex, u32)>> {
-        let info = table.chain(chain);
-        let Some((info, head, address)) = info.and_then(|info| {
-            let head = info.head()?;
-            Some((info, head, table.address(head)?))
-        }) else {
-            return Err(RequestError::NoMember(chain).into());
-        };
+        let info = table.chain(chain).ok_or(RequestError::NoMember(chain))?;
+        let head = info.head().and_then(|head| Some((head, table.address(head)?)));
+        let (head, address) = head.ok_or(RequestError::NoMember(chain))?;
         let request = StorageRequest::FileEnd {
             chain,
             epoch: info.epoch,

@@ -17,8 +17,8 @@ use dfs_namespace::SUNK_LEVELS_MAX;
 use dfs_net::BoxFuture;
 use tokio::time::Instant;
 
-use super::caching::Claimed;
-use crate::service::shared::{Applied, Shared};
+use super::caching::ClaimGuard;
+use crate::service::shared::{AppliedState, Shared};
 
 /// Well within the second that a revocation may take.
 const PATIENCE_MS: u64 = 400;
@@ -27,15 +27,15 @@ const PATIENCE_MS: u64 = 400;
 const WRITE_BACK_MIN: Duration = Duration::from_millis(100);
 
 /// Until this is dropped, users get no holds that depend on what is being changed.
-pub(crate) struct Restricting<'a> {
+pub(crate) struct RestrictionGuard<'a> {
     shared: &'a Shared,
     term: u64,
     restriction: Restriction,
     /// Keeps the recalled write leases from being granted again.
-    written: Vec<Claimed>,
+    written: Vec<ClaimGuard>,
 }
 
-impl Drop for Restricting<'_> {
+impl Drop for RestrictionGuard<'_> {
     fn drop(&mut self) {
         let _ = self.shared.leases(|table, _| {
             if table.term() == self.term {
@@ -46,7 +46,7 @@ impl Drop for Restricting<'_> {
 }
 
 /// The directories that these paths lead to.
-fn directories(state: &Applied, root: InodeId, paths: BTreeSet<Vec<ValidName>>) -> Result<Vec<InodeId>> {
+fn directories(state: &AppliedState, root: InodeId, paths: BTreeSet<Vec<ValidName>>) -> Result<Vec<InodeId>> {
     let mut found = Vec::new();
     'paths: for path in paths {
         let mut at = root;
@@ -87,7 +87,7 @@ impl Shared {
     }
 
     /// For a transaction that is permitted. It moves no directories, and recalls its files itself.
-    pub(crate) async fn restrict_for_commit(self: &Arc<Self>, atomic: &Atomic) -> Result<Option<Restricting<'_>>> {
+    pub(crate) async fn restrict_for_commit(self: &Arc<Self>, atomic: &Atomic) -> Result<Option<RestrictionGuard<'_>>> {
         let may_restrict = |step: &&Step| match &step.action {
             Action::SetAttributes(set) => (set.mode, set.uid, set.gid) != (None, None, None),
             Action::SetXattr { name, .. } => name.starts_with(b"system."),
@@ -143,7 +143,7 @@ impl Shared {
         self: &Arc<Self>,
         by: SessionId,
         restriction: Restriction,
-    ) -> BoxFuture<'_, Result<Restricting<'_>>> {
+    ) -> BoxFuture<'_, Result<RestrictionGuard<'_>>> {
         Box::pin(async move {
             let until = Instant::now() + Duration::from_millis(PATIENCE_MS);
             let mut restricting = self.stop_holds(by, restriction.clone()).await?;
@@ -167,18 +167,18 @@ impl Shared {
         if files.is_empty() {
             return Ok(files);
         }
-        self.blocking(move |state: &Applied| {
+        self.blocking(move |state: &AppliedState| {
             files.retain(|&file| state.dependencies(file).is_ok_and(|above| restriction.concerns(&above)));
             Result::<_>::Ok(files)
         })
         .await
     }
 
-    async fn stop_holds(&self, by: SessionId, restriction: Restriction) -> Result<Restricting<'_>> {
+    async fn stop_holds(&self, by: SessionId, restriction: Restriction) -> Result<RestrictionGuard<'_>> {
         let mut stopped = self.caching.forgotten.subscribe();
         let (term, recalled) =
             self.leases(|table, now_ms| (table.term(), table.begin_restriction(now_ms, by, restriction.clone())))?;
-        let restricting = Restricting {
+        let restricting = RestrictionGuard {
             shared: self,
             term,
             restriction,

@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Write;
 
 use dfs_common::wire::transaction::{CLAIM_OVER_MS, Claim, LockName, TransactionId, TransactionStatus};
-use dfs_common::{ErrorCode, Reason};
 
 /// Transactions of one session that run or have just ended.
 const OF_SESSION_MAX: usize = 16_384;
@@ -22,18 +21,14 @@ pub(crate) enum Refusal {
     TooMany,
 }
 
-impl Reason for Refusal {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::Deadlock(_) => ErrorCode::Deadlock,
-            Self::Ended(_) => ErrorCode::BadHandle,
-            Self::TooMany => ErrorCode::NoLocks,
-        }
-    }
-}
+dfs_common::error_code!(Refusal {
+    Deadlock => Deadlock,
+    Ended => BadHandle,
+    TooMany => NoLocks,
+});
 
 #[derive(Debug, Default)]
-struct Running {
+struct Transaction {
     label: String,
     age_ms: u64,
     heard_ms: u64,
@@ -45,7 +40,7 @@ struct Running {
 
 #[derive(Debug, Default)]
 pub(crate) struct Transactions {
-    running: BTreeMap<TransactionId, Running>,
+    running: BTreeMap<TransactionId, Transaction>,
     /// The first one has the lock.
     queues: BTreeMap<LockName, VecDeque<TransactionId>>,
     counts: BTreeMap<dfs_common::SessionId, usize>,
@@ -80,7 +75,7 @@ impl Transactions {
         Ok(self.wait_of(id).is_none())
     }
 
-    fn entry(&mut self, id: TransactionId) -> Result<&mut Running, Refusal> {
+    fn entry(&mut self, id: TransactionId) -> Result<&mut Transaction, Refusal> {
         if !self.running.contains_key(&id) {
             let count = self.counts.entry(id.session).or_default();
             if *count >= OF_SESSION_MAX {
@@ -160,7 +155,7 @@ impl Transactions {
     pub(crate) fn list(&mut self, now_ms: u64) -> Vec<TransactionStatus> {
         self.sweep(now_ms);
         let running = self.running.iter().filter(|(_, it)| !it.has_ended);
-        let status = |(&id, it): (&TransactionId, &Running)| {
+        let status = |(&id, it): (&TransactionId, &Transaction)| {
             let waits_for = self.wait_of(id).map(|(name, holder)| (name.clone(), holder));
             TransactionStatus {
                 id,

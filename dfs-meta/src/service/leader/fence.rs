@@ -58,17 +58,12 @@ impl Fence {
 
     /// Records which list a node has, and returns the newest list if the node has another one.
     pub(in crate::service) fn heartbeat(&mut self, heartbeat: &Heartbeat) -> Option<LiveSessions> {
-        let Heartbeat {
-            node,
-            incarnation,
-            sessions,
-            ..
-        } = *heartbeat;
+        let Heartbeat { node, incarnation, .. } = *heartbeat;
         let known = self.known.entry(node).or_insert((incarnation, Revision::default()));
         if known.0 < incarnation {
             *known = (incarnation, Revision::default());
         }
-        let spoken_of = self.marks.iter().rev().find(|(mark, _)| *mark == sessions);
+        let spoken_of = self.marks.iter().rev().find(|(mark, _)| *mark == heartbeat.sessions);
         if let Some(&(_, revision)) = spoken_of
             && known.0 == incarnation
         {

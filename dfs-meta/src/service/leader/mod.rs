@@ -16,9 +16,9 @@ mod weights;
 pub(super) use fence::{Fence, Revision};
 pub use leases::{Leases, Quorum};
 pub use moves::Moves;
-pub(super) use sessions::{Bystanders, Heard, Sessions};
+pub(super) use sessions::{Bystanders, SessionReport, Sessions};
 pub use survey::Survey;
-pub(super) use trust::Trusted;
+pub(super) use trust::TrustedStores;
 pub(super) use turns::Turns;
 pub(super) use usage::stat_fs;
 pub use weights::Weights;
@@ -42,7 +42,7 @@ pub(super) struct Leader {
     pub(super) weights: Weights,
     pub(super) sessions: Sessions,
     pub(super) fence: Fence,
-    pub(super) trusted: Trusted,
+    pub(super) trusted: TrustedStores,
 }
 
 /// The leader's part of `dfs status`.
@@ -57,7 +57,7 @@ pub(super) struct SoftStatus {
     pub(super) unheard: Vec<StorageId>,
     /// Clients whose clocks are wrong, with the nanoseconds by which each is ahead.
     pub(super) wrong_clocks: BTreeMap<SessionId, i64>,
-    pub(super) configured: Configured,
+    pub(super) configured: Configurations,
     /// Sessions that prevent the purge of files removed long ago, with one such file each.
     pub(super) keepers: BTreeMap<SessionId, InodeId>,
     /// Storage nodes whose TCP port is taken by another program.
@@ -70,7 +70,7 @@ pub(super) struct SoftStatus {
 
 /// Where the configurations of storage nodes and clients have the metadata servers.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Configured {
+pub(super) struct Configurations {
     pub(super) nodes: BTreeMap<StorageId, BTreeMap<MetaId, SocketAddr>>,
     pub(super) sessions: BTreeMap<SessionId, BTreeMap<MetaId, SocketAddr>>,
 }
@@ -106,7 +106,7 @@ impl Leader {
             led_ms: now.since(self.began),
             unheard: Vec::new(),
             wrong_clocks: self.sessions.wrong_clocks(),
-            configured: Configured {
+            configured: Configurations {
                 nodes: BTreeMap::new(),
                 sessions: self.sessions.configured(),
             },

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use dfs_common::wire::meta::{KeepAlive, Panics, SESSION_LEASE_MS};
-use dfs_common::{Error, ErrorCode, InodeId, KeyRevision, MetaId, NodeName, Reason, SessionId, Timestamp};
+use dfs_common::{Error, InodeId, KeyRevision, MetaId, NodeName, SessionId, Timestamp};
 
 use super::super::clock::Moment;
 use dfs_consensus::clocks::is_near;
@@ -72,14 +72,10 @@ enum Refusal {
     Ended(SessionId),
 }
 
-impl Reason for Refusal {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::Mounts { .. } | Self::OpenFiles { .. } => ErrorCode::Overloaded,
-            Self::Ended(_) => ErrorCode::SessionExpired,
-        }
-    }
-}
+dfs_common::error_code!(Refusal {
+    Mounts | OpenFiles => Overloaded,
+    Ended => SessionExpired,
+});
 
 /// Order of the events that this leader saw. It is finer than any clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -224,14 +220,14 @@ impl Totals {
 
 /// A removed file that waits for its last close.
 #[derive(Clone, Copy, Debug)]
-struct Unlinked {
+struct Orphan {
     seen: Turn,
     at: Moment,
 }
 
 /// What the leader heard from a session.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::service) struct Heard {
+pub(in crate::service) struct SessionReport {
     pub(in crate::service) client: Option<NodeName>,
     pub(in crate::service) silent_ms: u64,
     pub(in crate::service) open_files: u64,
@@ -246,7 +242,7 @@ pub(in crate::service) struct Sessions {
     live: BTreeMap<SessionId, SessionRecord>,
     totals: Totals,
     /// Unlinked inodes of the purge task's last scan, each with the time when it was first seen.
-    orphans: BTreeMap<InodeId, Unlinked>,
+    orphans: BTreeMap<InodeId, Orphan>,
 }
 
 impl Sessions {
@@ -299,14 +295,9 @@ impl Sessions {
     }
 
     pub(in crate::service) fn end_unless(&mut self, lives: impl Fn(SessionId) -> bool) {
-        self.ended(
-            &self
-                .live
-                .keys()
-                .copied()
-                .filter(|&session| !lives(session))
-                .collect::<Vec<_>>(),
-        );
+        for (_, session) in self.live.extract_if(.., |&id, _| !lives(id)) {
+            self.totals.left(session);
+        }
     }
 
     /// Records what the clock of the session's client shows.
@@ -336,8 +327,8 @@ impl Sessions {
     }
 
     /// What this leader heard from each session.
-    pub(in crate::service) fn heard(&self, now: Moment) -> BTreeMap<SessionId, Heard> {
-        let heard = |session: &SessionRecord| Heard {
+    pub(in crate::service) fn heard(&self, now: Moment) -> BTreeMap<SessionId, SessionReport> {
+        let heard = |session: &SessionRecord| SessionReport {
             client: session.client,
             silent_ms: now.since(session.reported),
             open_files: session.open.len() as u64,
@@ -436,7 +427,7 @@ impl Sessions {
     /// Of these unlinked inodes, returns those that no session can still have open. The others are
     /// remembered for the next call, which must pass them again and may pass more.
     pub(in crate::service) fn purgeable(&mut self, now: Moment, orphans: &[InodeId]) -> Vec<InodeId> {
-        let new = Unlinked {
+        let new = Orphan {
             seen: self.turn,
             at: now,
         };
@@ -445,7 +436,7 @@ impl Sessions {
             .map(|inode| (*inode, self.orphans.get(inode).copied().unwrap_or(new)))
             .collect();
         let all_speak_until = self.live.values().map(SessionRecord::speaks_until).min();
-        let may_go = |inode: &InodeId, unlinked: &Unlinked| {
+        let may_go = |inode: &InodeId, unlinked: &Orphan| {
             all_speak_until.is_none_or(|until| until > Some(unlinked.seen)) && !self.totals.holders.contains_key(inode)
         };
         let ready = self.orphans.iter().filter(|(inode, unlinked)| may_go(inode, unlinked));
@@ -472,7 +463,7 @@ impl Sessions {
         let others = self.live.iter().filter(|(id, _)| !is_excused(id));
         let all_speak_until = others.map(|(_, session)| session.speaks_until()).min();
         let may_go = |inode: &InodeId| {
-            let is_reported = |unlinked: &Unlinked| all_speak_until.is_none_or(|until| until > Some(unlinked.seen));
+            let is_reported = |unlinked: &Orphan| all_speak_until.is_none_or(|until| until > Some(unlinked.seen));
             self.orphans.get(inode).is_some_and(is_reported) && !self.is_open(*inode)
         };
         bystanders.files.iter().copied().filter(may_go).collect()

@@ -71,7 +71,7 @@ struct Aside {
 
 /// The last report of a node.
 #[derive(Debug)]
-struct Said {
+struct LastReport {
     at: Moment,
     address: SocketAddr,
     signs: Signs,
@@ -81,7 +81,7 @@ struct Said {
 
 #[derive(Debug, Default)]
 pub(super) struct Suspects {
-    said: BTreeMap<StorageId, Said>,
+    said: BTreeMap<StorageId, LastReport>,
     aside: BTreeMap<StorageId, Aside>,
     /// How often a node stood aside for being slow, and until when that counts.
     times: BTreeMap<StorageId, (u32, Moment)>,
@@ -122,7 +122,7 @@ impl Suspects {
         let is_news = before.is_none_or(|before| {
             running || (before.signs.syncs.done, before.signs.writes.done) != (syncs.done, writes.done)
         });
-        let said = Said {
+        let said = LastReport {
             at: now,
             address: heartbeat.address,
             signs: heartbeat.signs.clone(),

@@ -18,11 +18,11 @@ const TRUST_MS: u64 = 60_000;
 
 /// At most one entry for each node that reported a fault.
 #[derive(Debug, Default)]
-pub(in crate::service) struct Trusted {
+pub(in crate::service) struct TrustedStores {
     until: BTreeMap<StorageId, (StoreId, Moment)>,
 }
 
-impl Trusted {
+impl TrustedStores {
     /// `faulty` is the store whose fault the node reports; `None` if the node is silent or reports
     /// no fault.
     pub(in crate::service) fn note(&mut self, now: Moment, node: StorageId, faulty: Option<StoreId>) -> Result<()> {
@@ -79,7 +79,7 @@ mod tests {
     fn a_node_is_told_until_its_fault_is_gone_and_never_of_another_store() {
         let at = Moment::from_ms;
         let store = StoreId([7; 16]);
-        let mut trusted = Trusted::default();
+        let mut trusted = TrustedStores::default();
         assert_eq!(
             trusted.note(at(0), StorageId(1), None).unwrap_err().code,
             ErrorCode::Busy

@@ -7,10 +7,8 @@ use std::time::Duration;
 
 use dfs_common::Result;
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::Task;
 use crate::service::access::users;
 use crate::service::shared::Shared;
 use dfs_namespace::command::CommandKind;
@@ -23,12 +21,9 @@ const CACHES_EVERY: Duration = Duration::from_secs(1);
 
 const PROPOSE_DEADLINE: Duration = Duration::from_secs(5);
 
-#[derive(Debug)]
-pub(in crate::service) struct Access;
-
 /// What has been announced.
 #[derive(Default)]
-struct Announced {
+struct Announcements {
     /// `None`: another server led, or nothing has been announced yet.
     changes: Option<u64>,
     at: Option<Instant>,
@@ -36,26 +31,19 @@ struct Announced {
     searched: Option<Instant>,
 }
 
-impl Task for Access {
-    const NAME: &'static str = "access";
-
-    async fn run(self, shared: Arc<Shared>, shutdown: CancellationToken) {
-        let work = async {
-            let mut announced = Announced::default();
-            loop {
-                tokio::time::sleep(EVERY).await;
-                if let Err(e) = once(&shared, &mut announced).await {
-                    warn!(error = %e, "not every storage node and mount knows yet what users may no longer do; tried again");
-                }
-            }
-        };
-        shutdown.run_until_cancelled(work).await;
+pub(in crate::service) async fn run(shared: Arc<Shared>) {
+    let mut announced = Announcements::default();
+    loop {
+        tokio::time::sleep(EVERY).await;
+        if let Err(e) = once(&shared, &mut announced).await {
+            warn!(error = %e, "not every storage node and mount knows yet what users may no longer do; tried again");
+        }
     }
 }
 
-async fn once(shared: &Shared, announced: &mut Announced) -> Result<()> {
+async fn once(shared: &Shared, announced: &mut Announcements) -> Result<()> {
     if !shared.leads() {
-        *announced = Announced::default();
+        *announced = Announcements::default();
         return Ok(());
     }
     if shared.state.has_old_capabilities(shared.clock.command_time())? {

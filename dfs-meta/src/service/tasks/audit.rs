@@ -6,13 +6,11 @@ use std::time::Duration;
 use dfs_common::Result;
 use dfs_namespace::command::CommandKind;
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::Task;
 use crate::service::audit::trail;
 use crate::service::chore::Chore;
-use crate::service::shared::{Applied, Shared};
+use crate::service::shared::{AppliedState, Shared};
 
 /// How long refusals gather.
 const GATHER: Duration = Duration::from_millis(20);
@@ -28,95 +26,65 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 const PROPOSE_DEADLINE: Duration = Duration::from_secs(5);
 
-#[derive(Debug)]
-pub(in crate::service) struct Refusals;
-
-impl Task for Refusals {
-    const NAME: &'static str = "refusals";
-
-    async fn run(self, shared: Arc<Shared>, shutdown: CancellationToken) {
-        let work = async {
-            loop {
-                shared.denials.wait().await;
-                tokio::time::sleep(GATHER).await;
-                let Some((command, is_full)) = shared.denials.take() else {
-                    continue;
-                };
-                if shared.byzantine.is_some()
-                    && let CommandKind::Denied { denials, .. } = command
-                {
-                    // Each server has other batches, but the same refusals.
-                    for denial in denials {
-                        let (shared, denials) = (Arc::clone(&shared), vec![denial]);
-                        dfs_tasks::spawn(async move {
-                            shared
-                                .propose(CommandKind::Denied { denials, omitted: 0 }, FLOOD_PAUSE)
-                                .await
-                        });
-                    }
-                } else if let Err(e) = shared.propose(command, PROPOSE_DEADLINE).await {
-                    warn!(error = %e, "refused requests are missing in the audit trail; this log has them");
-                }
-                if is_full {
-                    tokio::time::sleep(FLOOD_PAUSE).await;
-                }
-            }
+pub(in crate::service) async fn record_refusals(shared: Arc<Shared>) {
+    loop {
+        shared.denials.wait().await;
+        tokio::time::sleep(GATHER).await;
+        let Some((command, is_full)) = shared.denials.take() else {
+            continue;
         };
-        shutdown.run_until_cancelled(work).await;
+        if shared.byzantine.is_some()
+            && let CommandKind::Denied { denials, .. } = command
+        {
+            // Each server has other batches, but the same refusals.
+            for denial in denials {
+                let (shared, denials) = (Arc::clone(&shared), vec![denial]);
+                dfs_tasks::spawn(async move {
+                    shared
+                        .propose(CommandKind::Denied { denials, omitted: 0 }, FLOOD_PAUSE)
+                        .await
+                });
+            }
+        } else if let Err(e) = shared.propose(command, PROPOSE_DEADLINE).await {
+            warn!(error = %e, "refused requests are missing in the audit trail; this log has them");
+        }
+        if is_full {
+            tokio::time::sleep(FLOOD_PAUSE).await;
+        }
     }
 }
 
-#[derive(Debug)]
-pub(in crate::service) struct RecordOpens;
-
-impl Task for RecordOpens {
-    const NAME: &'static str = "opens";
-
-    async fn run(self, shared: Arc<Shared>, shutdown: CancellationToken) {
-        let work = async {
-            loop {
-                shared.opens.wait().await;
-                let (opens, answers) = shared.opens.take();
-                if opens.is_empty() {
-                    continue;
-                }
-                let recorded = shared
-                    .propose(CommandKind::Opened(opens), PROPOSE_DEADLINE)
-                    .await
-                    .map(drop);
-                for answer in answers {
-                    let _ = answer.send(recorded.clone());
-                }
-            }
-        };
-        shutdown.run_until_cancelled(work).await;
+pub(in crate::service) async fn record_opens(shared: Arc<Shared>) {
+    loop {
+        shared.opens.wait().await;
+        let (opens, answers) = shared.opens.take();
+        if opens.is_empty() {
+            continue;
+        }
+        let recorded = shared
+            .propose(CommandKind::Opened(opens), PROPOSE_DEADLINE)
+            .await
+            .map(drop);
+        for answer in answers {
+            let _ = answer.send(recorded.clone());
+        }
     }
 }
 
-#[derive(Debug)]
-pub(in crate::service) struct Checkpoints;
-
-impl Task for Checkpoints {
-    const NAME: &'static str = "checkpoints";
-
-    async fn run(self, shared: Arc<Shared>, shutdown: CancellationToken) {
-        let work = async {
-            let mut last = Instant::now();
-            loop {
-                tokio::time::sleep(LOOK_EVERY).await;
-                if let Err(e) = once(&shared, &mut last).await {
-                    warn!(error = %e, "the audit trail gets no signed checkpoint; tried again");
-                }
-            }
-        };
-        shutdown.run_until_cancelled(work).await;
+pub(in crate::service) async fn make_checkpoints(shared: Arc<Shared>) {
+    let mut last = Instant::now();
+    loop {
+        tokio::time::sleep(LOOK_EVERY).await;
+        if let Err(e) = once(&shared, &mut last).await {
+            warn!(error = %e, "the audit trail gets no signed checkpoint; tried again");
+        }
     }
 }
 
 async fn once(shared: &Shared, last: &mut Instant) -> Result<()> {
     if shared.leads() && last.elapsed() >= CHECKPOINT_EVERY {
         *last = Instant::now();
-        if shared.blocking(Applied::audit_has_grown).await? {
+        if shared.blocking(AppliedState::audit_has_grown).await? {
             shared.suggest(|| Chore::Checkpoint);
             shared.propose(CommandKind::Checkpoint, PROPOSE_DEADLINE).await?;
         }

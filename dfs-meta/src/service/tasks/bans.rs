@@ -5,32 +5,20 @@ use std::time::Duration;
 
 use dfs_common::Result;
 use dfs_namespace::command::CommandKind;
-use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::Task;
 use crate::service::chore::Chore;
 use crate::service::shared::Shared;
 
 const EVERY: Duration = Duration::from_millis(100);
 const PROPOSE_DEADLINE: Duration = Duration::from_secs(2);
 
-#[derive(Debug)]
-pub(in crate::service) struct Bans;
-
-impl Task for Bans {
-    const NAME: &'static str = "bans";
-
-    async fn run(self, shared: Arc<Shared>, shutdown: CancellationToken) {
-        let work = async {
-            loop {
-                if let Err(error) = once(&shared).await {
-                    warn!(%error, "the ban of a server is not recorded yet");
-                }
-                tokio::time::sleep(EVERY).await;
-            }
-        };
-        shutdown.run_until_cancelled(work).await;
+pub(in crate::service) async fn run(shared: Arc<Shared>) {
+    loop {
+        if let Err(error) = once(&shared).await {
+            warn!(%error, "the ban of a server is not recorded yet");
+        }
+        tokio::time::sleep(EVERY).await;
     }
 }
 

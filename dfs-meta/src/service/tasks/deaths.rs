@@ -7,28 +7,15 @@ use std::sync::Arc;
 
 use dfs_common::{Incarnation, StorageId};
 use tokio::task::{AbortHandle, JoinSet};
-use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use super::Task;
 use crate::service::ask::Ask;
 use crate::service::shared::Shared;
-
-#[derive(Debug)]
-pub(in crate::service) struct Deaths;
 
 /// One process, and the address on which it listens.
 type Process = (StorageId, Incarnation, SocketAddr);
 
-impl Task for Deaths {
-    const NAME: &'static str = "deaths";
-
-    async fn run(self, shared: Arc<Shared>, shutdown: CancellationToken) {
-        shutdown.run_until_cancelled(watch(&shared)).await;
-    }
-}
-
-async fn watch(shared: &Arc<Shared>) {
+pub(in crate::service) async fn run(shared: Arc<Shared>) {
     let mut leadership = shared.consensus.leadership();
     let mut routing = shared.routing.clone();
     let mut watched: BTreeMap<Process, AbortHandle> = BTreeMap::new();

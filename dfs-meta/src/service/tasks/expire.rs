@@ -5,10 +5,8 @@ use std::time::Duration;
 
 use dfs_common::{Result, SessionId};
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::Task;
 use crate::service::ask::Ask;
 use crate::service::chore::Chore;
 use crate::service::files::sessions::forget_ended;
@@ -26,22 +24,12 @@ const PROPOSE_DEADLINE: Duration = Duration::from_secs(5);
 /// Sessions in one command.
 const BATCH_MAX: usize = 256;
 
-#[derive(Debug)]
-pub(in crate::service) struct Expire;
-
-impl Task for Expire {
-    const NAME: &'static str = "expire";
-
-    async fn run(self, shared: Arc<Shared>, shutdown: CancellationToken) {
-        let work = async {
-            for round in 1.. {
-                tokio::time::sleep(EVERY).await;
-                if let Err(e) = once(&shared, round).await {
-                    warn!(error = %e, "sessions could not be ended or cleaned up; tried again");
-                }
-            }
-        };
-        shutdown.run_until_cancelled(work).await;
+pub(in crate::service) async fn run(shared: Arc<Shared>) {
+    for round in 1.. {
+        tokio::time::sleep(EVERY).await;
+        if let Err(e) = once(&shared, round).await {
+            warn!(error = %e, "sessions could not be ended or cleaned up; tried again");
+        }
     }
 }
 

@@ -4,10 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::{HealthCode, Result};
-use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::Task;
 use crate::service::access::gateways;
 use crate::service::chore::Chore;
 use crate::service::cluster::{losses, status};
@@ -19,32 +17,22 @@ const EVERY: Duration = Duration::from_secs(2);
 
 const PROPOSE_DEADLINE: Duration = Duration::from_secs(5);
 
-#[derive(Debug)]
-pub(in crate::service) struct WatchHealth;
-
-impl Task for WatchHealth {
-    const NAME: &'static str = "health";
-
-    async fn run(self, shared: Arc<Shared>, shutdown: CancellationToken) {
-        let work = async {
-            let mut known_term = None;
-            loop {
-                tokio::time::sleep(EVERY).await;
-                let leadership = *shared.consensus.leadership().borrow();
-                let term = leadership.is_self.then_some(leadership.term);
-                // A new leader has not heard from everybody yet.
-                if term != known_term {
-                    *shared.findings.lock() = None;
-                } else if let Some(term) = term
-                    && status::has_majority(&shared)
-                    && let Err(e) = once(&shared, term).await
-                {
-                    warn!(error = %e, "the history of findings has a gap");
-                }
-                known_term = term;
-            }
-        };
-        shutdown.run_until_cancelled(work).await;
+pub(in crate::service) async fn run(shared: Arc<Shared>) {
+    let mut known_term = None;
+    loop {
+        tokio::time::sleep(EVERY).await;
+        let leadership = *shared.consensus.leadership().borrow();
+        let term = leadership.is_self.then_some(leadership.term);
+        // A new leader has not heard from everybody yet.
+        if term != known_term {
+            *shared.findings.lock() = None;
+        } else if let Some(term) = term
+            && status::has_majority(&shared)
+            && let Err(e) = once(&shared, term).await
+        {
+            warn!(error = %e, "the history of findings has a gap");
+        }
+        known_term = term;
     }
 }
 

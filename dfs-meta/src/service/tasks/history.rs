@@ -17,7 +17,6 @@ use dfs_net::Endpoint;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use super::Task;
 use crate::service::shared::Shared;
 
 const DEADLINE: Duration = Duration::from_secs(2);
@@ -37,10 +36,8 @@ pub(in crate::service) struct KeepHistory {
     pub(in crate::service) file: PathBuf,
 }
 
-impl Task for KeepHistory {
-    const NAME: &'static str = "history";
-
-    async fn run(self, shared: Arc<Shared>, shutdown: CancellationToken) {
+impl KeepHistory {
+    pub(in crate::service) async fn run(self, shared: Arc<Shared>, shutdown: CancellationToken) {
         let file = self.file.clone();
         if let Ok(Some(saved)) = dfs_tasks::spawn_blocking(move || load(&file)).await {
             shared.reports.lock().history.merge(&saved);
@@ -60,9 +57,7 @@ impl Task for KeepHistory {
         shutdown.run_until_cancelled(work).await;
         self.save(&shared).await;
     }
-}
 
-impl KeepHistory {
     async fn copy(&self, shared: &Shared, since_s: u64) {
         let members = shared.routing.borrow().meta.clone();
         let leader = shared.consensus.leadership().borrow().leader;

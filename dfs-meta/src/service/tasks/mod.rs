@@ -1,4 +1,4 @@
-//! Background tasks. Each has a file of its own and implements [`Task`]. One token stops them all.
+//! Background tasks, which run beside requests. One token stops them all.
 
 pub(super) mod access;
 pub(super) mod audit;
@@ -9,6 +9,7 @@ pub(super) mod health;
 pub(super) mod history;
 pub(super) mod nodes;
 pub(super) mod purge;
+pub(super) mod removals;
 pub(super) mod seconding;
 pub(super) mod snapshots;
 pub(super) mod sweep;
@@ -23,18 +24,26 @@ use tracing::debug;
 
 use super::shared::Shared;
 
-/// Work that runs beside requests until the server stops.
-pub(super) trait Task: Send + 'static {
-    const NAME: &'static str;
-
-    /// Returns soon after `shutdown` is cancelled.
-    fn run(self, shared: Arc<Shared>, shutdown: CancellationToken) -> impl Future<Output = ()> + Send;
+/// Starts a task that watches for the shutdown itself, and returns soon after it.
+pub(super) fn spawn(tasks: &TaskTracker, name: &'static str, work: impl Future<Output = ()> + Send + 'static) {
+    tasks.spawn(dfs_tasks::erased(async move {
+        work.await;
+        debug!(task = name, "background task ended");
+    }));
 }
 
-pub(super) fn spawn<T: Task>(tasks: &TaskTracker, task: T, shared: &Arc<Shared>, shutdown: &CancellationToken) {
-    let (shared, shutdown) = (Arc::clone(shared), shutdown.clone());
-    tasks.spawn(dfs_tasks::erased(async move {
-        task.run(shared, shutdown).await;
-        debug!(task = T::NAME, "background task ended");
-    }));
+/// Starts tasks that are dropped at shutdown, wherever they wait.
+pub(super) struct Spawner<'a> {
+    pub(super) tasks: &'a TaskTracker,
+    pub(super) shared: &'a Arc<Shared>,
+    pub(super) shutdown: &'a CancellationToken,
+}
+
+impl Spawner<'_> {
+    pub(super) fn spawn<F: Future<Output = ()> + Send + 'static>(&self, name: &'static str, run: fn(Arc<Shared>) -> F) {
+        let (shared, shutdown) = (Arc::clone(self.shared), self.shutdown.clone());
+        spawn(self.tasks, name, async move {
+            shutdown.run_until_cancelled(run(shared)).await;
+        });
+    }
 }

@@ -7,10 +7,8 @@ use std::time::Duration;
 use dfs_common::wire::meta::NodeAction;
 use dfs_common::{Result, RoutingTable, StorageId};
 use dfs_namespace::command::CommandKind;
-use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
-use super::Task;
 use crate::service::request_error::RequestError;
 use crate::service::shared::Shared;
 
@@ -21,27 +19,21 @@ const QUIET_LOOKS: u32 = 8;
 
 const PROPOSE_DEADLINE: Duration = Duration::from_secs(10);
 
-#[derive(Debug)]
-pub(in crate::service) struct Grow;
-
-impl Task for Grow {
-    const NAME: &'static str = "growth";
-
-    async fn run(self, shared: Arc<Shared>, shutdown: CancellationToken) {
-        let (mut known, mut looks) = (0, 0);
-        while shutdown.run_until_cancelled(tokio::time::sleep(EVERY)).await.is_some() {
-            let table = Arc::clone(&shared.routing.borrow());
-            let alive = table.nodes.values().filter(|info| info.alive).count();
-            looks = if std::mem::replace(&mut known, alive) == alive {
-                looks + 1
-            } else {
-                0
-            };
-            if shared.leads() && (looks >= QUIET_LOOKS || table.default_table.is_none()) {
-                looks = 0;
-                if let Some(Err(error)) = shutdown.run_until_cancelled(grow(&shared, table)).await {
-                    debug!(%error, "a new chain table is not committed; it is tried again");
-                }
+pub(in crate::service) async fn grow_tables(shared: Arc<Shared>) {
+    let (mut known, mut looks) = (0, 0);
+    loop {
+        tokio::time::sleep(EVERY).await;
+        let table = Arc::clone(&shared.routing.borrow());
+        let alive = table.nodes.values().filter(|info| info.alive).count();
+        looks = if std::mem::replace(&mut known, alive) == alive {
+            looks + 1
+        } else {
+            0
+        };
+        if shared.leads() && (looks >= QUIET_LOOKS || table.default_table.is_none()) {
+            looks = 0;
+            if let Err(error) = grow(&shared, table).await {
+                debug!(%error, "a new chain table is not committed; it is tried again");
             }
         }
     }
@@ -60,25 +52,15 @@ async fn grow(shared: &Shared, table: Arc<RoutingTable>) -> Result<()> {
     Ok(())
 }
 
-#[derive(Debug)]
-pub(in crate::service) struct Retire;
-
-impl Task for Retire {
-    const NAME: &'static str = "retirement";
-
-    async fn run(self, shared: Arc<Shared>, shutdown: CancellationToken) {
-        let work = async {
-            let mut revoked = BTreeSet::new();
-            loop {
-                tokio::time::sleep(4 * EVERY).await;
-                if shared.leads()
-                    && let Err(error) = retire(&shared, &mut revoked).await
-                {
-                    debug!(%error, "a retired node is not removed yet");
-                }
-            }
-        };
-        shutdown.run_until_cancelled(work).await;
+pub(in crate::service) async fn remove_retired(shared: Arc<Shared>) {
+    let mut revoked = BTreeSet::new();
+    loop {
+        tokio::time::sleep(4 * EVERY).await;
+        if shared.leads()
+            && let Err(error) = retire(&shared, &mut revoked).await
+        {
+            debug!(%error, "a retired node is not removed yet");
+        }
     }
 }
 

@@ -12,16 +12,14 @@ use dfs_common::{
 };
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
-use super::Task;
-use crate::service::ask::{Ask, Purgeable};
+use crate::service::ask::Ask;
 use crate::service::chore::Chore;
 use crate::service::leader::Bystanders;
 use crate::service::purges::File;
 use crate::service::request_error::RequestError;
-use crate::service::shared::{Applied, Shared};
+use crate::service::shared::{AppliedState, Shared};
 use dfs_namespace::command::CommandKind;
 
 /// Pause between two rounds. Space is free again after about two keep-alives and this pause.
@@ -48,9 +46,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const CALL_DEADLINE: Duration = Duration::from_secs(10);
 
 const PROPOSE_DEADLINE: Duration = Duration::from_secs(5);
-
-#[derive(Debug)]
-pub(in crate::service) struct Purge;
 
 /// Moves over the orphans that follow the first [`SCAN_MAX`], since those may stay open forever.
 ///
@@ -83,23 +78,16 @@ impl Window {
     }
 }
 
-impl Task for Purge {
-    const NAME: &'static str = "purge";
-
-    async fn run(self, shared: Arc<Shared>, shutdown: CancellationToken) {
-        let work = async {
-            let mut window = Window::default();
-            loop {
-                window.is_awaited = tokio::time::timeout(EVERY, shared.purge_now.notified()).await.is_ok();
-                if let Err(e) = once(&shared, &mut window).await {
-                    if e.code != ErrorCode::NotLeader {
-                        warn!(error = %e, "chunks of unlinked files could not be removed; tried again");
-                    }
-                    tokio::time::sleep(PAUSE).await;
-                }
+pub(in crate::service) async fn run(shared: Arc<Shared>) {
+    let mut window = Window::default();
+    loop {
+        window.is_awaited = tokio::time::timeout(EVERY, shared.purge_now.notified()).await.is_ok();
+        if let Err(e) = once(&shared, &mut window).await {
+            if e.code != ErrorCode::NotLeader {
+                warn!(error = %e, "chunks of unlinked files could not be removed; tried again");
             }
-        };
-        shutdown.run_until_cancelled(work).await;
+            tokio::time::sleep(PAUSE).await;
+        }
     }
 }
 
@@ -110,7 +98,7 @@ async fn find_bystanders(shared: &Shared, sessions: BTreeSet<SessionId>, orphans
         return Ok(Bystanders::default());
     }
     let all = orphans.to_vec();
-    let find = move |state: &Applied| {
+    let find = move |state: &AppliedState| {
         all.iter()
             .map(|&inode| Ok(state.volume_of(inode)?))
             .collect::<Result<Vec<_>>>()
@@ -127,7 +115,7 @@ async fn find_bystanders(shared: &Shared, sessions: BTreeSet<SessionId>, orphans
 }
 
 /// Up to [`SCAN_MAX`] orphans.
-fn scan(state: &Applied, after: Option<InodeId>) -> Result<Vec<InodeId>> {
+fn scan(state: &AppliedState, after: Option<InodeId>) -> Result<Vec<InodeId>> {
     // Commits wait while a page is read, and readers wait behind them.
     const PAGE: usize = 256;
     let mut inodes = Vec::new();
@@ -152,14 +140,10 @@ async fn find_ready(shared: &Shared, window: &mut Window) -> Result<Vec<InodeId>
     let bystanders = find_bystanders(shared, std::mem::take(&mut window.silent), &orphans).await?;
     // An empty list is sent too, so that the owner forgets earlier orphans.
     let asked = shared.ask(|reply| Ask::Purgeable(orphans, bystanders, reply));
-    let Purgeable {
-        ready,
-        undecided,
-        silent,
-    } = asked.await?;
-    window.silent = silent;
-    window.examined(&later, &undecided);
-    Ok(ready)
+    let purgeable = asked.await?;
+    window.silent = purgeable.silent;
+    window.examined(&later, &purgeable.undecided);
+    Ok(purgeable.ready)
 }
 
 async fn once(shared: &Arc<Shared>, window: &mut Window) -> Result<()> {
@@ -228,10 +212,7 @@ pub(super) async fn remove_everywhere(shared: &Arc<Shared>, data_ids: &[File]) -
         }
         match calls.join_next().await {
             None => return Ok(()),
-            Some(Ok(result)) => result?,
-            Some(Err(e)) => {
-                return Err(RequestError::CutOff(e).into());
-            }
+            Some(joined) => joined.map_err(RequestError::CutOff)??,
         }
     }
 }

@@ -13,7 +13,7 @@ use tracing::debug;
 use super::{expire, health, purge, snapshots, sweep};
 use crate::service::ask::Ask;
 use crate::service::chore::Chore;
-use crate::service::shared::{Applied, Shared};
+use crate::service::shared::{AppliedState, Shared};
 
 const DEADLINE: Duration = Duration::from_secs(2);
 /// This server may come to the same result a little later.
@@ -71,7 +71,8 @@ async fn agrees(shared: &Arc<Shared>, chore: &Chore) -> Result<bool> {
             )
         }
         Chore::Sweep(abandoned) => sweep::due(shared)?.as_ref() == Some(abandoned),
-        Chore::Checkpoint => shared.blocking(Applied::audit_has_grown).await?,
+        Chore::Remove(root, inodes) => super::removals::is_plausible(shared, *root, inodes).await?,
+        Chore::Checkpoint => shared.blocking(AppliedState::audit_has_grown).await?,
         Chore::Findings(problems) => {
             let subjects = |all: &[Problem]| {
                 all.iter()
@@ -113,6 +114,7 @@ async fn carry_out(shared: &Arc<Shared>, chore: Chore) -> Result<()> {
         Chore::Snapshots(new, unpaused) => return shared.make_snapshots(None, new, unpaused).await.map(drop),
         Chore::EmptyTrash(entries) => CommandKind::EmptyTrash(entries),
         Chore::Sweep(abandoned) => return sweep::sweep(shared, abandoned).await,
+        Chore::Remove(root, inodes) => return super::removals::step(shared, root, &inodes).await,
         Chore::Checkpoint => CommandKind::Checkpoint,
         Chore::Findings(problems) => CommandKind::Health(HealthCommand::Observed(problems)),
         Chore::ReleaseBases(_, claims) => CommandKind::ReleaseBases(claims),

@@ -12,10 +12,8 @@ use dfs_common::wire::snapshots::{NewSnapshots, Schedule, SnapshotChange, Unpaus
 use dfs_common::{ErrorCode, InodeId, Result, Snapshot, SnapshotName, Timestamp, VolumeId};
 use dfs_namespace::command::CommandKind;
 use tokio::time::{Instant, sleep};
-use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::Task;
 use crate::service::chore::Chore;
 use crate::service::shared::Shared;
 
@@ -30,35 +28,29 @@ const IGNORE_AFTER: Duration = Duration::from_millis(SESSION_LEASE_MS + 15_000);
 const SHARE: u32 = 4;
 
 #[derive(Debug, Default)]
-pub(in crate::service) struct Snapshots {
+struct Upkeep {
     /// The first and the last failure of each volume since its last snapshot.
     failures: BTreeMap<VolumeId, (Instant, Instant)>,
     /// The search for unused bases goes on after this claim.
     searched: Option<(BaseId, InodeId)>,
 }
 
-impl Task for Snapshots {
-    const NAME: &'static str = "snapshots";
-
-    async fn run(mut self, shared: Arc<Shared>, shutdown: CancellationToken) {
-        let work = async {
-            loop {
-                sleep(EVERY).await;
-                if !shared.leads() {
-                    continue;
-                }
-                for outcome in [
-                    self.follow_schedules(&shared).await,
-                    collect(&shared).await,
-                    self.release_bases(&shared).await,
-                ] {
-                    if let Some(error) = outcome.err().filter(|error| error.code != ErrorCode::NotLeader) {
-                        warn!(%error, "the upkeep of snapshots is tried again");
-                    }
-                }
+pub(in crate::service) async fn run(shared: Arc<Shared>) {
+    let mut upkeep = Upkeep::default();
+    loop {
+        sleep(EVERY).await;
+        if !shared.leads() {
+            continue;
+        }
+        for outcome in [
+            upkeep.follow_schedules(&shared).await,
+            collect(&shared).await,
+            upkeep.release_bases(&shared).await,
+        ] {
+            if let Some(error) = outcome.err().filter(|error| error.code != ErrorCode::NotLeader) {
+                warn!(%error, "the upkeep of snapshots is tried again");
             }
-        };
-        shutdown.run_until_cancelled(work).await;
+        }
     }
 }
 
@@ -116,7 +108,7 @@ async fn collect(shared: &Shared) -> Result<()> {
     Ok(())
 }
 
-impl Snapshots {
+impl Upkeep {
     async fn release_bases(&mut self, shared: &Shared) -> Result<()> {
         let until = Instant::now() + EVERY;
         while shared.state.has_bases() && Instant::now() < until {

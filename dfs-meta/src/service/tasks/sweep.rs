@@ -7,10 +7,9 @@ use dfs_common::wire::meta::SESSION_LEASE_MS;
 use dfs_common::{DataId, Layout, Result, Timestamp, VolumeId};
 use dfs_namespace::Abandoned;
 use dfs_namespace::command::CommandKind;
-use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use super::{Task, purge};
+use super::purge;
 use crate::service::chore::Chore;
 use crate::service::shared::Shared;
 
@@ -21,22 +20,12 @@ const PROPOSE_DEADLINE: Duration = Duration::from_secs(5);
 /// By then the mount has stopped writing, even if it is cut off.
 const AFTER_NS: i64 = 2 * SESSION_LEASE_MS.cast_signed() * 1_000_000;
 
-#[derive(Debug)]
-pub(in crate::service) struct Sweep;
-
-impl Task for Sweep {
-    const NAME: &'static str = "sweep";
-
-    async fn run(self, shared: Arc<Shared>, shutdown: CancellationToken) {
-        let work = async {
-            loop {
-                tokio::time::sleep(EVERY).await;
-                if let Err(error) = all_due(&shared).await {
-                    debug!(%error, "chunks without a file are not removed yet");
-                }
-            }
-        };
-        shutdown.run_until_cancelled(work).await;
+pub(in crate::service) async fn run(shared: Arc<Shared>) {
+    loop {
+        tokio::time::sleep(EVERY).await;
+        if let Err(error) = all_due(&shared).await {
+            debug!(%error, "chunks without a file are not removed yet");
+        }
     }
 }
 

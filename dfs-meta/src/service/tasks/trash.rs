@@ -4,10 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::Result;
-use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
-use super::Task;
 use crate::service::chore::Chore;
 use crate::service::shared::Shared;
 use dfs_namespace::command::CommandKind;
@@ -20,22 +18,12 @@ const PROPOSE_DEADLINE: Duration = Duration::from_secs(5);
 /// Entries in one command.
 const BATCH_MAX: usize = 512;
 
-#[derive(Debug)]
-pub(in crate::service) struct EmptyTrash;
-
-impl Task for EmptyTrash {
-    const NAME: &'static str = "trash";
-
-    async fn run(self, shared: Arc<Shared>, shutdown: CancellationToken) {
-        let work = async {
-            loop {
-                tokio::time::sleep(EVERY).await;
-                if let Err(e) = once(&shared).await {
-                    warn!(error = %e, "old files could not be removed from the trash; tried again");
-                }
-            }
-        };
-        shutdown.run_until_cancelled(work).await;
+pub(in crate::service) async fn run(shared: Arc<Shared>) {
+    loop {
+        tokio::time::sleep(EVERY).await;
+        if let Err(e) = once(&shared).await {
+            warn!(error = %e, "old files could not be removed from the trash; tried again");
+        }
     }
 }
 

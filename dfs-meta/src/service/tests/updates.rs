@@ -7,6 +7,7 @@ use dfs_common::wire::clones::{BaseAge, BaseRequest};
 use dfs_common::wire::gateway::{GatewayToken, Limited, Proof, Rate};
 use dfs_common::wire::keys::KeyEvent;
 use dfs_common::wire::meta::{AllowanceRequest, NodeAction, Update};
+use dfs_common::wire::removal::RemovalAction;
 use dfs_common::wire::snapshots::{NewSnapshots, SnapshotChange, Unpaused};
 use dfs_common::{
     CertificateIssue, HealthCode, Level, MetaPlace, Owner, Permissions, PrincipalChange, PrincipalKind, TokenRequest,
@@ -46,8 +47,9 @@ const fn kind(update: &Update) -> usize {
         Update::OpenGatewaySession { .. } => 23,
         Update::SetRate(..) => 24,
         Update::Finalize(_) => 25,
+        Update::Removal(..) => 26,
         // It freezes the state for good, so it has a test of its own.
-        Update::Convert => 26,
+        Update::Convert => 27,
     }
 }
 
@@ -341,7 +343,8 @@ async fn copies_of_every_update_change_nothing_more() {
         // As if the host had joined again.
         sent.send(CLIENT, open()).await;
         sent.gateways().await;
-        assert_eq!(sent.kinds, (0..26).collect());
+        sent.send(ADMIN, Update::Removal(inode, RemovalAction::Start)).await;
+        assert_eq!(sent.kinds, (0..27).collect());
 
         Box::pin(sent.repeat_all()).await;
     };

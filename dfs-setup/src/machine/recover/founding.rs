@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::net::UdpSocket;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use anyhow::Context;
 use dfs_chain::Remains;
-use dfs_command::config::{self, ADMIN_CREDENTIALS};
 use dfs_command::files::CLUSTER_FILE;
-use dfs_command::{Failure, Outcome, moment};
+use dfs_command::{Failure, Outcome, config, moment, output};
 use dfs_common::config::{ClusterConfig, HostPort, NodeSection};
 use dfs_common::wire::machines::KeyFile;
 use dfs_common::{CertificateIssue, NodeName, Role};
@@ -19,7 +19,8 @@ use super::super::setup::PORTS_A_ROLE;
 use super::plan::{Plan, listed};
 use super::record::Record;
 use super::sources::{KeySource, Keys, Survivor, own_server};
-use crate::init;
+use crate::description;
+use crate::writer::{self, Writer};
 
 /// For the administrator and host of a machine that had none. The key service counts from below.
 const LAST_HOST: u64 = dfs_common::access::FIRST_USER - 1;
@@ -49,6 +50,7 @@ pub(crate) fn stage(
         cluster: survivor.loaded.config.clone(),
         issue: issues.values().map(|it| it.next()).fold(seconds, Ord::max),
     };
+    founder.cluster.follow_moves = true;
     let groups = [founder.places(Role::Meta)?, founder.places(Role::Keys)?];
     for (name, at) in groups.iter().flatten() {
         founder.cluster.set_address(*name, at.clone());
@@ -57,7 +59,8 @@ pub(crate) fn stage(
     for group in &groups {
         for (name, at) in group {
             if !matches!(keys.source, KeySource::Server(kept) if kept == *name) {
-                founder.write_server((*name, at), group[0].0)?;
+                let directory = home.staging().join(name.to_string());
+                writer::write_server(&directory, |to| founder.fill_server(to, (*name, at), group[0].0))?;
                 servers.insert(*name, at.address);
             }
         }
@@ -92,10 +95,19 @@ pub(crate) fn stage(
     })
 }
 
-/// The server's account could have put a link to any file there.
-fn copy_secret(from: &Path, to: &Path, name: &Path) -> anyhow::Result<()> {
+/// The server's account, which has these ids, could have put a link to any file there, or named
+/// any file in its configuration.
+fn copy_secret((from, uid, gid): (&Path, u32, u32), to: &Path, name: &Path) -> anyhow::Result<()> {
     let (from, to) = (from.join(name), to.join(name));
-    if from.symlink_metadata().is_ok_and(|it| it.is_file()) {
+    let file = from.symlink_metadata().ok().filter(std::fs::Metadata::is_file);
+    let is_readable =
+        |it: &std::fs::Metadata| it.uid() == uid || it.mode() & if it.gid() == gid { 0o40 } else { 0o4 } != 0;
+    if uid != 0 && (name.iter().any(|it| it == "..") || !file.as_ref().is_none_or(is_readable)) {
+        output::complain(&format!(
+            "{} is not the server's own; copy it yourself if it needs it",
+            from.display()
+        ));
+    } else if file.is_some() {
         std::fs::copy(&from, to).with_context(|| format!("cannot copy {}", from.display()))?;
     } else if let Ok(target) = from.read_link() {
         std::os::unix::fs::symlink(target, to)?;
@@ -132,63 +144,67 @@ impl Founder<'_> {
     }
 
     /// A new server has the settings of the one that stays, and above all its wrapper.
-    fn write_server(&self, (name, at): (NodeName, &HostPort), stays: NodeName) -> Outcome<()> {
-        let directory = self.home.staging().join(name.to_string());
-        let credentials = directory.join("credentials");
-        dfs_command::files::make_private(&credentials)?;
-        init::certify(&self.keys.authority, (name, self.issue), &self.cluster)?.save(&credentials)?;
+    fn fill_server(&self, to: &Path, (name, at): (NodeName, &HostPort), stays: NodeName) -> Outcome<ClusterConfig> {
+        Writer::new(&self.cluster, &self.keys.authority, None).issue(to, name, self.issue)?;
         let old = &self.survivor.node;
         let mut node = NodeSection {
             machine: old.machine.clone(),
             rack: old.rack.clone(),
             site: old.site.clone(),
             stand_in: name != stays,
-            ..NodeSection::new(name, at, "data".into())
+            ..description::node(name, at, None)
         };
         if let Some(model) = config::node_as_written(&self.home.file_of(stays)) {
             (node.wrapper, node.snapshot_every, node.pacing) = (model.wrapper, model.snapshot_every, model.pacing);
             node.metrics = model.metrics.filter(|_| name == stays);
             let from = config::read(&self.home.file_of(stays))?.config.credentials;
+            let owner = self.home.of(stays).metadata()?;
+            let from = (from.as_path(), owner.uid(), owner.gid());
             for key in [KeyFile::Metadata, KeyFile::Files] {
-                copy_secret(&from, &credentials, Path::new(key.name()))?;
+                copy_secret(from, to, Path::new(key.name()))?;
             }
             let of_wrapper = node.wrapper.iter_mut().flat_map(dfs_client::config_file::files_of);
             for file in of_wrapper.filter(|it| it.is_relative()) {
-                copy_secret(&from, &credentials, file)?;
+                copy_secret(from, to, file)?;
             }
         }
-        if name.role == Role::Keys {
-            init::give_authority(&self.keys.authority, &credentials)?;
-            if let KeySource::Backup(backup) = &self.keys.source {
-                backup.plant(&credentials)?;
-            }
+        if let (Role::Keys, KeySource::Backup(backup)) = (name.role, &self.keys.source) {
+            backup.plant(to)?;
         }
-        Ok(config::write(&directory.join("node.toml"), &self.file(Some(node)))?)
-    }
-
-    fn file(&self, node: Option<NodeSection>) -> ClusterConfig {
-        ClusterConfig {
-            credentials: "credentials".into(),
-            follow_moves: true,
-            node,
-            ..self.cluster.clone()
-        }
+        Ok(description::member_file(&self.cluster, Some(node)))
     }
 
     /// A machine without a key server has never administered.
     fn write_tools(&self, issues: &dfs_common::wire::members::Revoked) -> Outcome<()> {
-        for (role, directory) in [(Role::Admin, ADMIN_CREDENTIALS), (Role::Client, "credentials")] {
-            let (name, directory) = (NodeName::new(role, LAST_HOST), self.home.directory.join(directory));
+        for role in [Role::Admin, Role::Client] {
+            let name = NodeName::new(role, LAST_HOST);
+            let directory = writer::credentials_of(&self.home.directory, role);
             if dfs_crypto::Credentials::load(&directory).is_err() {
                 let issue = issues.get(&name).copied().unwrap_or_default();
-                dfs_command::files::make_private(&directory)?;
-                init::certify(&self.keys.authority, (name, issue), &self.cluster)?.save(&directory)?;
+                Writer::new(&self.cluster, &self.keys.authority, None).issue(&directory, name, issue)?;
             }
         }
         let file = self.home.directory.join(CLUSTER_FILE);
         if !file.exists() {
-            config::write(&file, &self.file(None))?;
+            config::write(&file, &description::member_file(&self.cluster, None))?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_servers_account_gets_no_copy_of_a_foreign_file() {
+        let [from, to] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let private = tempfile::NamedTempFile::new_in(from.path()).unwrap();
+        private.persist(from.path().join("key")).unwrap();
+        let owner = from.path().metadata().unwrap().uid();
+        for account in [owner + 1, owner] {
+            copy_secret((from.path(), account, 0), to.path(), Path::new("key")).unwrap();
+            assert_eq!(to.path().join("key").exists(), account == owner);
+        }
     }
 }

@@ -18,7 +18,7 @@ use dfs_client::AdminClient;
 use dfs_command::files::CLUSTER_FILE;
 use dfs_command::prompt::Consent;
 use dfs_command::{Code, Failure, Outcome, block_on, config, output};
-use dfs_common::{NodeName, Role};
+use dfs_common::Role;
 use dfs_meta::service::Salvage;
 
 use self::plan::Plan;
@@ -27,7 +27,7 @@ use self::sources::{Keys, Survivor};
 use super::home::Home;
 use super::{departed, disks, services};
 use crate::args::machines::RecoverArgs;
-use crate::servers::moving::change_files;
+use crate::writer::change_files;
 
 /// For elections, and for storage nodes to read their indexes.
 const PATIENCE: Duration = Duration::from_mins(2);
@@ -101,7 +101,7 @@ fn switch(home: &Home) -> Outcome<()> {
     services::stop(home)?;
     for entry in fs::read_dir(home.staging())? {
         let entry = entry?;
-        if let Some(name) = entry.file_name().to_str().and_then(|it| it.parse::<NodeName>().ok()) {
+        if let Some(name) = config::server_in(&entry.path()) {
             if home.of(name).exists() {
                 departed::put_aside(home, name)?;
             }

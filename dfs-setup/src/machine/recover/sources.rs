@@ -1,6 +1,6 @@
 //! Where a recovery gets the metadata, the keys and the authority.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use dfs_command::{ClusterFile, Failure, Outcome, block_on, config, files};
@@ -12,8 +12,8 @@ use dfs_crypto::CertificateAuthority;
 
 use super::super::home::Home;
 use crate::args::machines::RecoverArgs;
-use crate::init;
 use crate::keys::restore::OpenBackup;
+use crate::writer;
 
 /// This machine's own server of a group.
 pub(crate) fn own_server(home: &Home, role: Role) -> Outcome<Option<(NodeName, NodeSection)>> {
@@ -47,13 +47,8 @@ impl Survivor {
         })?;
         let loaded = config::read(&home.file_of(name))?;
         // A stand-in keeps its directory for a moment after it has been replaced.
-        let ip_of = |server| {
-            loaded
-                .config
-                .servers()
-                .find(|(other, _)| *other == server)
-                .map(|(_, at)| at.address.ip())
-        };
+        let addresses: BTreeMap<_, _> = loaded.config.servers().collect();
+        let ip_of = |server: NodeName| addresses.get(&server).map(|at| at.address.ip());
         let local = home.servers()?.into_iter().map(|(name, _)| name);
         let local = local
             .filter(|&it| it.role != Role::Meta || ip_of(it) == ip_of(name))
@@ -127,7 +122,7 @@ impl Keys {
         let server =
             own_server(home, Role::Keys)?.filter(|(name, node)| survivor.local.contains(name) && has_master(node));
         let (authority, source) = match (server, &arguments.key_backup) {
-            _ if survivor.loaded.config.keys.is_empty() => (init::authority(&home.directory)?, KeySource::Clients),
+            _ if survivor.loaded.config.keys.is_empty() => (writer::authority(&home.directory)?, KeySource::Clients),
             (Some((name, _)), None) => {
                 let credentials = config::read(&home.file_of(name))?.config.credentials;
                 (CertificateAuthority::load(&credentials)?, KeySource::Server(name))

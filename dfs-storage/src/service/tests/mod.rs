@@ -26,7 +26,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::service::{Ended, StorageOptions, StorageServer};
+use crate::service::{StopReason, StorageOptions, StorageServer};
 
 mod batches;
 mod chains;
@@ -190,7 +190,7 @@ struct Cluster {
     meta: Arc<FakeMeta>,
     client: Endpoint,
     peers: Mutex<BTreeMap<StorageId, Peer>>,
-    servers: BTreeMap<u32, (CancellationToken, tokio::task::JoinHandle<Result<Ended>>)>,
+    servers: BTreeMap<u32, (CancellationToken, tokio::task::JoinHandle<Result<StopReason>>)>,
     nodes: BTreeMap<u32, std::sync::Weak<crate::service::node::Node>>,
     meta_endpoint: Endpoint,
 }

@@ -9,7 +9,7 @@ use crate::store::format::{
     DATA_START, Kind, Lsn, RECORD_HEADER_BYTES, Reader, RecordHeader, SegmentHeader, SegmentState, Sequence,
     Superblock, Writer, header_checksum, payload_bytes,
 };
-use crate::store::index::{Index, Sealed};
+use crate::store::index::{Index, SegmentEnd};
 use crate::store::scan::{list_chunks, scan};
 
 const PLACE: (Sequence, u32) = (Sequence(9), 4096);
@@ -219,7 +219,7 @@ fn checkpoints() {
     };
     let segment = checkpoint::SegmentEntry {
         slot: 3,
-        sealed: Sealed {
+        sealed: SegmentEnd {
             end: 8192,
             last: Lsn(60),
         },

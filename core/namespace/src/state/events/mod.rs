@@ -12,7 +12,7 @@ mod read;
 mod record;
 
 use dfs_common::wire::feed::{FEEDS_MAX, FeedName};
-use dfs_common::{ErrorCode, InodeId, Reason, ValidName};
+use dfs_common::{InodeId, ValidName};
 use serde::{Deserialize, Serialize};
 
 use crate::rows::InodeRow;
@@ -53,15 +53,11 @@ enum Refusal<'a> {
     Removed,
 }
 
-impl Reason for Refusal<'_> {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::NoFeed(_) | Self::Removed => ErrorCode::NotFound,
-            Self::FeedExists(_) => ErrorCode::Exists,
-            Self::TooManyFeeds | Self::WithoutHosts | Self::BeyondEnd { .. } => ErrorCode::InvalidArgument,
-        }
-    }
-}
+dfs_common::error_code!(Refusal<'_> {
+    NoFeed | Removed => NotFound,
+    FeedExists => Exists,
+    TooManyFeeds | WithoutHosts | BeyondEnd => InvalidArgument,
+});
 
 /// `None`: events have not begun.
 pub(super) fn settings<R: Rows + ?Sized>(rows: &R) -> Result<Option<EventSettings>, StoreError> {

@@ -7,7 +7,7 @@ use dfs_common::wire::namespace::NamespaceChange;
 use dfs_common::wire::snapshots::{
     BACKUP_TEXT_MAX_BYTES, BACKUPS_MAX, NewSnapshots, Promotion, Schedule, SnapshotChange,
 };
-use dfs_common::{ErrorCode, InodeId, Reason, Snapshot, SnapshotId, SnapshotName, Timestamp, VolumeId};
+use dfs_common::{InodeId, Snapshot, SnapshotId, SnapshotName, Timestamp, VolumeId};
 
 use super::catalog::{Phase, SnapshotRow};
 use crate::command::Outcome;
@@ -43,19 +43,13 @@ enum Refusal {
     Restoring,
 }
 
-impl Reason for Refusal {
-    fn code(&self) -> ErrorCode {
-        match self {
-            Self::NoVolume(_) | Self::Gone => ErrorCode::NotFound,
-            Self::Exists(_) => ErrorCode::Exists,
-            Self::TooMany | Self::KeepsTooMany | Self::NoNumbers | Self::Backups | Self::NoStandby => {
-                ErrorCode::InvalidArgument
-            }
-            Self::Held(_) => ErrorCode::NotPermitted,
-            Self::HasSnapshots(_) | Self::Restoring => ErrorCode::Busy,
-        }
-    }
-}
+dfs_common::error_code!(Refusal {
+    NoVolume | Gone => NotFound,
+    Exists => Exists,
+    TooMany | KeepsTooMany | NoNumbers | Backups | NoStandby => InvalidArgument,
+    Held => NotPermitted,
+    HasSnapshots | Restoring => Busy,
+});
 
 fn outcome(made: OpResult<Vec<Snapshot>>) -> Result<Outcome, StoreError> {
     match made {
@@ -230,6 +224,10 @@ impl<S: Store> Applier<'_, S> {
         else {
             return Ok(());
         };
+        self.check_has_no_snapshots(inode)
+    }
+
+    pub(in crate::state) fn check_has_no_snapshots(&self, inode: InodeId) -> OpResult<()> {
         if inode >= self.snapshots.next_inode() {
             return Ok(());
         }

@@ -21,7 +21,7 @@ use crate::state::users;
 use crate::store::Store;
 
 /// A session, and its user if it is not a host's.
-type Asker<'a> = (SessionId, Option<&'a (UserId, Actor)>);
+type Requester<'a> = (SessionId, Option<&'a (UserId, Actor)>);
 
 /// Cookies below this belong to `.` and `..`.
 const FIRST_COOKIE: u64 = 3;
@@ -101,7 +101,7 @@ impl<S: Store> State<S> {
     fn read_checked(
         &self,
         rows: &AsOf<'_, S>,
-        (session, user): Asker<'_>,
+        (session, user): Requester<'_>,
         read: &NamespaceRead,
     ) -> OpResult<NamespaceAnswer> {
         let hasher = self.hasher.as_ref();
@@ -115,7 +115,11 @@ impl<S: Store> State<S> {
     }
 
     /// The caller must not have the lock of the cache.
-    pub(in crate::state) fn read_snapshot(&self, asker: Asker<'_>, read: &NamespaceRead) -> OpResult<NamespaceAnswer> {
+    pub(in crate::state) fn read_snapshot(
+        &self,
+        asker: Requester<'_>,
+        read: &NamespaceRead,
+    ) -> OpResult<NamespaceAnswer> {
         let inode = read.subject();
         match read {
             // Nobody writes there, so no lock is in anybody's way.
@@ -159,7 +163,7 @@ impl<S: Store> State<S> {
 
     /// Whoever may search the root of a volume may list its snapshots. Without any, the directory
     /// does not exist.
-    fn read_list(&self, asker: Asker<'_>, read: &NamespaceRead) -> OpResult<NamespaceAnswer> {
+    fn read_list(&self, asker: Requester<'_>, read: &NamespaceRead) -> OpResult<NamespaceAnswer> {
         let (inode, root) = (read.subject(), read.subject().original());
         let present = AsOf {
             state: self,

@@ -15,7 +15,7 @@ pub(super) const SAVED_KINDS: [u8; 4] = *b"idxa";
 const COLLECTED_TOGETHER: usize = 256;
 
 /// `None`: the snapshot has no row with that key.
-pub(super) type Saved = Option<Vec<u8>>;
+pub(super) type SavedRow = Option<Vec<u8>>;
 
 /// The key of a saved row, its inode, and the row.
 type SavedInode = (Vec<u8>, InodeId, Option<InodeRow>);
@@ -33,7 +33,7 @@ pub(in crate::state) fn versions_of<R: Rows + ?Sized>(
 ) -> Result<Vec<SavedInode>, StoreError> {
     let [from, to] = [inodes.start, inodes.end].map(|inode| keys::saved_rows(volume, &keys::inode(inode)));
     let decode = |(key, value): store::Row| {
-        let saved: Saved = store::decode(&key, &value)?;
+        let saved: SavedRow = store::decode(&key, &value)?;
         let row = saved.map(|row| store::decode(&key, &row)).transpose()?;
         let inode = inode_in(keys::split_saved(&key).map_or(&[], |(original, _)| original));
         Ok((key, inode, row))
@@ -89,7 +89,7 @@ impl<S: Store> Applier<'_, S> {
             }
         }
         let Some(id) = newest else { return Ok(()) };
-        let before: Saved = self.rows.before(key)?;
+        let before: SavedRow = self.rows.before(key)?;
         if !is_same(key, before.as_deref(), self.rows.get(key)?.as_deref())? {
             self.rows.put(keys::saved(volume, key, id), store::encode(&before)?);
             self.rows.put(keys::saved_mark(id, key), Vec::new());

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use dfs_common::{InodeId, Snapshot, SnapshotId};
 
-use super::saved::{SAVED_KINDS, Saved};
+use super::saved::{SAVED_KINDS, SavedRow};
 use crate::rows::{Body, Growth, InodeRow};
 use crate::state::machine::State;
 use crate::state::rows::PAGE_ROWS;
@@ -56,7 +56,8 @@ impl<S: Store> AsOf<'_, S> {
         if let Some((last, _)) = saved.get(PAGE_ROWS - 1).and_then(|(key, _)| keys::split_saved(key)) {
             end = end.min(last.to_vec());
         }
-        let mut rows: BTreeMap<Vec<u8>, Saved> = present.into_iter().map(|(key, value)| (key, Some(value))).collect();
+        let mut rows: BTreeMap<Vec<u8>, SavedRow> =
+            present.into_iter().map(|(key, value)| (key, Some(value))).collect();
         for (key, value) in saved.iter().rev() {
             if let Some((original, _)) = keys::split_saved(key).filter(|&(_, id)| id >= snapshot.id) {
                 rows.insert(original.to_vec(), store::decode(key, value)?);
@@ -75,7 +76,7 @@ impl<S: Store> Rows for AsOf<'_, S> {
         };
         let [from, to] = [snapshot.id, SnapshotId(u32::MAX)].map(|id| keys::saved(snapshot.volume, key, id));
         let saved = self.state.store.scan(&from, &to, 1)?.pop();
-        let value: Saved = match &saved {
+        let value: SavedRow = match &saved {
             Some((key, value)) => store::decode(key, value)?,
             None => self.state.store.get(key)?,
         };

@@ -36,7 +36,7 @@ pub(super) fn change(bench: &mut Bench, change: SnapshotChange) -> Result<(), Er
     }
 }
 
-fn tree(bench: &Bench, top: InodeId) -> Tree {
+pub(super) fn tree(bench: &Bench, top: InodeId) -> Tree {
     let (mut found, mut left) = (Tree::new(), vec![(String::new(), top)]);
     while let Some((path, directory)) = left.pop() {
         for entry in bench.list(directory, 2) {
@@ -58,7 +58,7 @@ fn tree(bench: &Bench, top: InodeId) -> Tree {
 }
 
 /// Many of these fail, which must change nothing either.
-fn act(bench: &mut Bench, (kind, one, other): (u8, usize, usize)) {
+pub(super) fn act(bench: &mut Bench, (kind, one, other): (u8, usize, usize)) {
     let inodes = tree(bench, InodeId::ROOT).into_values().map(|(inode, _)| inode);
     let inodes: Vec<InodeId> = inodes.chain([InodeId::ROOT; 2]).collect();
     let (first, second) = (inodes[one % inodes.len()], inodes[other % inodes.len()]);

@@ -78,7 +78,7 @@ struct Node {
 
 /// How the last routing table showed a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Shown {
+struct TableEntry {
     incarnation: Incarnation,
     alive: bool,
     /// Version of the table in which that state first appeared.
@@ -103,7 +103,7 @@ pub struct Leases {
     /// Processes that a kernel reported as dead, and until when their late heartbeats are ignored.
     dead: BTreeMap<(StorageId, Incarnation), Moment>,
     suspects: Suspects,
-    shown: BTreeMap<StorageId, Shown>,
+    shown: BTreeMap<StorageId, TableEntry>,
     /// Processes whose removal was proposed. They get no lease, whatever they report: their chains
     /// go on without them as soon as the removal is committed, and they learn of that later.
     leaving: BTreeSet<(StorageId, Incarnation)>,
@@ -162,7 +162,7 @@ impl Leases {
             if !same {
                 self.shown.insert(
                     info.id,
-                    Shown {
+                    TableEntry {
                         incarnation: info.incarnation,
                         alive: info.alive,
                         since: routing.version,

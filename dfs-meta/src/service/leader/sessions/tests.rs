@@ -3,6 +3,8 @@
 use dfs_common::{Role, RoutingVersion};
 use proptest::prelude::*;
 
+use dfs_common::ErrorCode;
+
 use super::*;
 
 fn report(session: u64, number: u64, all: bool, opened: &[u64], closed: &[u64]) -> KeepAlive {
