@@ -74,15 +74,14 @@ impl Segments {
 
 /// Reads all segments from this one on.
 pub async fn segments(client: &AdminClient, mut next: u64) -> Outcome<Vec<Vec<u8>>> {
-    let mut all = Vec::new();
-    loop {
+    // A segment that was open when it was read may have grown since, so none must follow it.
+    let (mut all, (open, _)) = (Vec::new(), client.audit_segments(None).await?);
+    while next <= open {
         let (first, segments) = client.audit_segments(Some(next)).await?;
-        if segments.is_empty() {
-            return Ok(all);
-        }
         next = first + segments.len() as u64;
         all.extend(segments);
     }
+    Ok(all)
 }
 
 pub async fn search(admin: &Admin, filter: &AuditSearch) -> Outcome<Vec<RecordView>> {

@@ -8,7 +8,7 @@ use clap::Args;
 use dfs_client::AdminClient;
 use dfs_command::failure::{Failure, Outcome};
 use dfs_command::output;
-use dfs_common::wire::namespace::FileKind;
+use dfs_common::wire::namespace::{Attributes, FileKind};
 use dfs_common::wire::removal::{Removal, RemovalAction, RemovalState};
 use dfs_common::{ErrorCode, InodeId, RetryClass, UserId, VolumeId};
 use schemars::JsonSchema;
@@ -16,7 +16,7 @@ use serde::Serialize;
 
 use crate::admin::Admin;
 use crate::messages::{Empty, PathRequest, Receipt};
-use crate::paths::place::{Place, Use};
+use crate::paths::place::{CLUSTER_PREFIX, Cluster, Place, Use};
 use crate::paths::target::Target;
 use crate::report::{self, Progress};
 
@@ -60,10 +60,11 @@ pub(crate) async fn start(admin: &Admin, request: &RemovalStart) -> Outcome<Rece
     ) {
         return Err(Failure::usage("name the directory itself, not . or .."));
     }
-    let named = request
+    let name = request
         .path
         .file_name()
-        .map_or(request.path.clone(), |name| request.path.with_file_name(name));
+        .filter(|_| !request.path.starts_with(CLUSTER_PREFIX));
+    let named = name.map_or(request.path.clone(), |name| request.path.with_file_name(name));
     let target = Target::new(admin, &named, Place::of)?;
     let (cluster, path) = (target.connect(Use::Destroy).await?, target.path.display());
     target.check_removable()?;
@@ -79,7 +80,7 @@ pub(crate) async fn start(admin: &Admin, request: &RemovalStart) -> Outcome<Rece
     }
     let is_user = UserId::of(cluster.loaded.strongest_credentials()?.name()).is_some();
     if !is_user {
-        check_volumes(client, root, &target.path_in(&cluster).await?).await?;
+        check_volumes(&target, &cluster, &found).await?;
     } else if let Some(parent) = target.parent()
         && parent.attributes(&cluster).await?.volume == VolumeId::DEFAULT
     {
@@ -104,11 +105,14 @@ pub(crate) async fn start(admin: &Admin, request: &RemovalStart) -> Outcome<Rece
 }
 
 /// Refuses now what would stop a removal halfway.
-async fn check_volumes(client: &AdminClient, root: InodeId, path: &str) -> Outcome<()> {
-    let below = format!("{path}/");
-    let why = if let Some(volume) = client.volumes().await?.iter().find(|it| it.path.starts_with(&below)) {
+async fn check_volumes(target: &Target<'_>, cluster: &Cluster, root: &Attributes) -> Outcome<()> {
+    let (client, path) = (&cluster.client, target.path.display());
+    let why = if root.volume == VolumeId::DEFAULT
+        && let below = format!("{}/", target.path_in(cluster).await?)
+        && let Some(volume) = client.volumes().await?.iter().find(|it| it.path.starts_with(&below))
+    {
         format!("{} is a volume; remove it first", volume.path)
-    } else if client.snapshots().await?.iter().any(|it| it.root == root) {
+    } else if client.snapshots().await?.iter().any(|it| it.root == root.inode) {
         format!("{path} has snapshots; remove them first")
     } else {
         return Ok(());
@@ -154,8 +158,11 @@ pub(crate) async fn cancel(admin: &Admin, request: &PathRequest) -> Outcome<Rece
         ));
     }
     // A directory above it may have been renamed since.
-    let (path, all) = (target.path_in(&cluster).await?, cluster.client.removals().await?);
-    let root = match all.iter().rfind(|it| it.is_running() && it.path == path) {
+    let (path, all) = (target.path_in(&cluster).await.ok(), cluster.client.removals().await?);
+    let root = match all
+        .iter()
+        .rfind(|it| it.is_running() && Some(&it.path) == path.as_ref())
+    {
         Some(listed) => listed.root,
         None => target.attributes(&cluster).await?.inode,
     };

@@ -210,8 +210,12 @@ impl<'a> Target<'a> {
 
     /// From the root of the cluster.
     pub async fn names_in(&self, cluster: &Cluster) -> Outcome<Vec<ValidName>> {
+        // Only administrators may ask for the path of an inode.
+        if cluster.top == InodeId::ROOT {
+            return names_of(self.relative());
+        }
         let top = cluster.client.paths_of(vec![cluster.top]).await?.pop().flatten();
-        let top = top.or_else(|| (cluster.top == InodeId::ROOT).then(Vec::new));
+
         let top = top.ok_or_else(|| Failure::new(format!("the directory at {} was removed", self.base().display())))?;
         names_of(&Path::new(OsStr::from_bytes(&top)).join(self.relative()))
     }

@@ -1,5 +1,6 @@
 """The cluster removes a tree by itself, and all features see ordinary removals."""
 
+import itertools
 import json
 import os
 from pathlib import Path
@@ -60,8 +61,8 @@ until("the first records", followed)
 for number in range(8):
     dfs(f"removal start dfs:/large/{number}")
 until("all records", lambda: Path("followed").read_text().count('"rmdir"') == 8, 60)
-numbers = followed()
-assert numbers == list(range(numbers[0], numbers[-1] + 1))
+gaps = [it for it in itertools.pairwise(followed()) if it[0] + 1 != it[1]]
+assert not gaps, gaps
 leader = ask("status")["meta"]["leader"] or "meta-1"
 dfs("removal start dfs:/large")
 dev(f"kill {leader}")
