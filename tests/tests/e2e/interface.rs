@@ -13,7 +13,7 @@ use dfs_tests::{DevCluster, Finished, run, step};
 use serde_json::Value;
 
 /// Verbs and their arguments, for a healthy cluster that `fill.sh` has filled.
-const HEALTHY: [(&str, &str); 74] = [
+const HEALTHY: [(&str, &str); 75] = [
     ("acl check", "--as alice mnt/project/plan"),
     ("acl explain", "--as alice mnt/project/plan"),
     ("acl get", "mnt/project/plan"),
@@ -61,6 +61,7 @@ const HEALTHY: [(&str, &str); 74] = [
     ("policy get", "mnt/files/text"),
     ("profile", "mnt --seconds 1"),
     ("quota list", "mnt/project"),
+    ("removal list", ""),
     ("risk", "--live"),
     ("role list", ""),
     ("role show", "engineer"),
@@ -199,6 +200,7 @@ fn json_has_the_fields_of_every_release() {
     ok("echo 'a long passphrase' > passphrase; dfs backup init repository");
     ok("cd mnt/project; dfs snapshot create . --name first; mv after-rotation renamed");
     ok("dfs machine add");
+    ok("mkdir mnt/gone; dfs removal start mnt/gone --wait");
     HEALTHY.into_iter().for_each(check);
     check_json("token inspect", || ok("dfs token inspect kept/valid.token"));
     check_json("token keys", || ok("dfs token keys"));
