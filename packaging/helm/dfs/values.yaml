@@ -175,6 +175,8 @@ gateway:
   region: us-east-1
   domain: ""
   umask: "022"
+  # New buckets get mode 700, so that only policies and ACLs open them to others.
+  privateBuckets: false
   # A Secret of the type kubernetes.io/tls. With it, the gateway serves HTTPS.
   tlsSecret: ""
   # An ingress or a balancer serves HTTPS.

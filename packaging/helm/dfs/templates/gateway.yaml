@@ -56,6 +56,9 @@ spec:
             - --region={{ $values.region }}
             - --umask={{ $values.umask }}
             - --grace={{ $values.graceSeconds }}s
+            {{- if $values.privateBuckets }}
+            - --private-buckets
+            {{- end }}
             {{- with $values.domain }}
             - --domain={{ . }}
             {{- end }}
