@@ -313,6 +313,15 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the S3 requests get a server error"
           description: "Next: dfs health detail, and the gateways' logs."
+      - alert: DfsLifecycleFailing
+        # The next scan makes up for a single failure.
+        expr: sum by (cluster) (increase(dfs_gateway_lifecycle_failures_total[1h])) > 0
+        for: 2h
+        labels:
+          severity: ticket
+        annotations:
+          summary: "Lifecycle rules keep failing, so expired objects or old uploads stay"
+          description: "The gateways' logs name the bucket and the cause. Next: restore the access of the user who set the rules, or set them again as the bucket's owner."
       - alert: DfsApiErrors
         expr: sum by (cluster) (increase(dfs_api_operation_errors_total{error="failed"}[10m])) > 5
         for: 5m

@@ -353,6 +353,22 @@ tests:
           - labels: '{alertname="DfsApiErrors"}'
             value: 1
 
+  - name: lifecycle rules fail once, and later for hours
+    interval: 1m
+    input_series:
+      - series: dfs_gateway_lifecycle_failures_total{cluster="c", node="gateway-1"}
+        values: 0x5 1x130 2+1x130 132x70
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 130m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 265m
+        exp_samples:
+          - labels: '{alertname="DfsLifecycleFailing"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 335m
+
   - name: gateways deny requests, and later fail some
     interval: 1m
     input_series:

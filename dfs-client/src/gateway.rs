@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use dfs_common::wire::gateway::{GatewayAnswer, GatewayRequest};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
-use dfs_common::{Result, TokenId};
+use dfs_common::{Result, TokenId, UserId};
 use tokio::time::Instant;
 
 use crate::client::Client;
@@ -28,6 +28,19 @@ impl Client {
             MetaResponse::Gateway(answer) => Ok(answer),
             _ => Err(mismatch()),
         }
+    }
+
+    /// The user whose subject an ID token of the cluster's provider names.
+    ///
+    /// # Errors
+    /// `InvalidArgument`: it is no such token. `SessionExpired`: it has expired. `NotSupported`:
+    /// the cluster has no provider, or not yet protocol 37.
+    pub async fn web_identity(&self, token: &str, time: Duration) -> Result<UserId> {
+        self.mount()
+            .session
+            .keys
+            .web_identity(self.leader(), token, Instant::now() + time)
+            .await
     }
 
     pub async fn s3_secret(&self, key: TokenId, time: Duration) -> Result<String> {

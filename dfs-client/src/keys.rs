@@ -7,16 +7,18 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use dfs_common::wire::keys::{KeyClaim, KeyRequest, KeyResponse, KeyUse};
+use dfs_common::wire::members::Confidential;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::{
     Attributes, FileAttributes, FileKind, NamespaceAnswer, NamespaceRead, NewData, NewKey, WrappedKey,
 };
+use dfs_common::wire::upgrade::UpgradeRequest;
 use dfs_common::{
-    ClusterId, DataId, Error, ErrorCode, InodeId, KeyRevision, Result, RetryClass, SessionId, TokenId, VolumeId,
+    ClusterId, DataId, Error, ErrorCode, InodeId, KeyRevision, Result, RetryClass, SessionId, TokenId, UserId, VolumeId,
 };
 use dfs_crypto::block::BlockCipher;
 use dfs_crypto::{Keks, KeyBinding, Keyring, Recipient};
@@ -54,6 +56,8 @@ enum Reason {
     Waiting,
     #[error("a request for keys got an unexpected answer; do all programs have the same version?")]
     Mismatch,
+    #[error("the cluster accepts ID tokens only after: dfs upgrade finalize")]
+    NotFinalized,
 }
 
 dfs_common::error_code!(Reason {
@@ -61,6 +65,7 @@ dfs_common::error_code!(Reason {
     NotFetched => KeyMisbound,
     Waiting => Timeout,
     Mismatch => BadMessage,
+    NotFinalized => NotSupported,
 });
 
 /// The last fetch of a volume's KEKs.
@@ -97,6 +102,8 @@ pub struct Keys {
     /// Only directories outside the default volume. These never change their volume.
     volumes: Mutex<LruCache<InodeId, VolumeId>>,
     next_number: AtomicU64,
+    /// The cluster is known to have protocol 37, from which it never goes back.
+    has_web_identities: AtomicBool,
 }
 
 impl Keys {
@@ -114,6 +121,7 @@ impl Keys {
             outdated: Notify::new(),
             ciphers: Mutex::new(LruCache::new(KEPT)),
             volumes: Mutex::new(LruCache::new(DIRECTORIES)),
+            has_web_identities: AtomicBool::new(false),
             next_number: AtomicU64::new(1),
         }
     }
@@ -431,6 +439,25 @@ impl Keys {
         reported.await?;
         self.known.lock().followed = announced;
         Ok(())
+    }
+
+    pub(crate) async fn web_identity(&self, leader: &Leader, token: &str, deadline: Instant) -> Result<UserId> {
+        // An older key server could not decode the request.
+        if !self.has_web_identities.load(Ordering::Relaxed) {
+            let request = MetaRequest::Upgrade(UpgradeRequest::Status);
+            let what = || "the state of the upgrade".to_owned();
+            let answer = leader.ask(&request, deadline, Duration::ZERO, &what).await?;
+            if !matches!(answer, MetaResponse::Upgrade(status) if status.protocol >= 37) {
+                return Err(Reason::NotFinalized.into());
+            }
+            self.has_web_identities.store(true, Ordering::Relaxed);
+        }
+        let service = self.service.as_ref().ok_or(Reason::NotConfigured)?;
+        let request = KeyRequest::WebIdentity(Confidential(token.to_owned()));
+        match Box::pin(service.ask(&request, deadline)).await? {
+            KeyResponse::WebIdentity(user) => Ok(user),
+            _ => Err(Reason::Mismatch.into()),
+        }
     }
 
     pub(crate) async fn s3_secret(&self, key: TokenId, deadline: Instant) -> Result<String> {

@@ -168,6 +168,18 @@ impl Staged {
         Ok(())
     }
 
+    /// Sends the whole blocks that it has, and waits for them. Then it takes almost no memory.
+    pub async fn drain(&mut self) -> Result<()> {
+        let rest = self
+            .piece
+            .split_off(self.piece.len() - self.piece.len() % BLOCK_SIZE_BYTES);
+        if !self.piece.is_empty() {
+            self.send().await?;
+        }
+        self.piece = rest;
+        self.wait_for(0).await
+    }
+
     async fn send(&mut self) -> Result<()> {
         self.wait_for(PIECES_MAX - 1).await?;
         let (target, offset, piece) = (Arc::clone(&self.target), self.offset, std::mem::take(&mut self.piece));
@@ -192,7 +204,7 @@ impl Staged {
 
     /// The first phase: returns when all bytes are on the disks of a quorum. No write may follow.
     pub async fn prepare(&mut self) -> Result<()> {
-        if self.sending.is_empty() && !self.piece.is_empty() {
+        if self.sending.is_empty() && self.unsynced.is_empty() && !self.piece.is_empty() {
             let (offset, piece) = (self.offset, std::mem::take(&mut self.piece));
             self.offset += piece.len() as u64;
             self.target.send(offset, piece, Durability::Now).await?;

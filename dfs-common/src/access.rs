@@ -56,6 +56,9 @@ pub const ADMIN: &str = "admin";
 pub struct UserId(pub u64);
 
 impl UserId {
+    /// Whoever calls a gateway without credentials. No certificate has this number.
+    pub const ANONYMOUS: Self = Self(i64::MAX.cast_unsigned());
+
     /// The user to whom the certificate belongs, if it is a user's.
     #[must_use]
     pub fn of(name: NodeName) -> Option<Self> {
@@ -228,6 +231,24 @@ pub struct User {
 }
 
 impl User {
+    /// The built-in user [`UserId::ANONYMOUS`], who may do only what grants allow anyone.
+    #[must_use]
+    pub fn anonymous() -> Self {
+        Self {
+            name: PrincipalName("anonymous@s3".to_owned()),
+            roles: BTreeSet::new(),
+            uid: u32::MAX,
+            gid: u32::MAX,
+            groups: Vec::new(),
+            disabled: false,
+        }
+    }
+
+    #[must_use]
+    pub const fn is_anonymous(&self) -> bool {
+        self.uid == u32::MAX
+    }
+
     /// # Errors
     /// `InvalidArgument`: which limit it exceeds.
     pub fn check(&self) -> Result<(), Error> {

@@ -19,6 +19,7 @@ pub mod cut;
 pub mod errno;
 pub mod error;
 pub mod format;
+pub mod grants;
 pub mod health;
 pub mod id;
 pub mod id_map;

@@ -26,6 +26,21 @@ pub const TOKEN_MAX_SECONDS: u32 = 366 * 86_400;
 #[debug("TokenId({self})")]
 pub struct TokenId(pub [u8; 16]);
 
+impl TokenId {
+    /// The token that a user has without a record, from protocol 37 on. Gateways use it to act for
+    /// somebody who has no key. It is never signed, and only hosts can learn its secret.
+    #[must_use]
+    pub const fn of_user(user: UserId) -> Self {
+        Self((user.0 as u128).to_be_bytes())
+    }
+
+    /// The user, if this is such a token.
+    #[must_use]
+    pub fn user(self) -> Option<UserId> {
+        u64::try_from(u128::from_be_bytes(self.0)).ok().map(UserId)
+    }
+}
+
 impl FromStr for TokenId {
     type Err = Error;
 

@@ -135,6 +135,9 @@ pub struct GatewayArgs {
     /// Permission bits that new buckets and objects do not get
     #[arg(long, value_name = "OCTAL", default_value = "022", value_parser = umask)]
     pub umask: u32,
+    /// Give new buckets mode 700, so that only policies and ACLs open them to others
+    #[arg(long)]
+    pub private_buckets: bool,
     /// Serve HTTPS with this chain of certificates in PEM. A new one is loaded within ten seconds
     #[arg(long, value_name = "FILE", requires = "tls_key")]
     pub tls_cert: Option<PathBuf>,

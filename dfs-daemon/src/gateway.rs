@@ -52,6 +52,7 @@ pub fn serve(arguments: &GatewayArgs, tracing: &TraceArgs) -> Outcome {
                 region: arguments.region.clone(),
                 domain: arguments.domain.clone(),
                 umask: arguments.umask,
+                has_private_buckets: arguments.private_buckets,
                 tls: tls.clone(),
                 is_behind_tls: arguments.behind_tls,
                 grace: arguments.grace,

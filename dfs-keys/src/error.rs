@@ -61,6 +61,10 @@ pub(crate) enum KeyError {
     Provider(String, Cause),
     #[error("the identity provider {0} is not available: {1}")]
     ProviderAway(String, Cause),
+    #[error("the ID token is not valid: {0}")]
+    BadIdToken(Cause),
+    #[error("the ID token has expired")]
+    ExpiredIdToken,
     #[error("a backup of the new key; make one: dfs keys backup FILE")]
     NeedsBackup,
     #[error("the automatic backup; see: dfs health detail")]
@@ -100,6 +104,8 @@ dfs_common::error_code!(KeyError {
     BadInvitation | BadBackup | NotWritten | BetterBackup | BackupFile | BadLogin => InvalidArgument,
     NoSuchBackup => NotFound,
     ProviderAway => Timeout,
+    BadIdToken => InvalidArgument,
+    ExpiredIdToken => SessionExpired,
     NoProvider => NotSupported,
     Forbidden | Invalid | BadToken | WrongLogin | TooManyAttempts | Provider | NoSubject => Unauthorized,
     NotLeader => NotLeader,

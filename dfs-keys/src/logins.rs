@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dfs_common::Result;
 use dfs_common::wire::members::Confidential;
 use dfs_common::wire::members::{Provider, ProviderOptions};
+use dfs_common::{Result, UserId};
 use dfs_net::BootInstant;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::error::KeyError;
 
-use crate::provider::{Fault, Poll, ProviderClient};
+use crate::provider::{Claims, Fault, Poll, ProviderClient};
 
 /// How long a guest waits for the provider, before it is told to ask again.
 pub(crate) const PROVIDER_WAIT: Duration = Duration::from_secs(10);
@@ -23,6 +23,12 @@ const KEPT: Duration = Duration::from_mins(2);
 
 /// Guests for whom the provider is being asked.
 const POLLS_MAX: usize = 128;
+
+/// Anybody can show an ID token, so those make the provider's keys be fetched at most this often.
+const REFETCH_PAUSE: Duration = Duration::from_secs(5);
+
+/// When ID tokens last caused a fetch, and how that ended.
+type Refetch = Option<(BootInstant, Result<()>)>;
 
 type CachedProvider = (BootInstant, Arc<ProviderClient>);
 
@@ -35,6 +41,9 @@ pub(crate) struct Logins {
     provider: Arc<Mutex<Option<CachedProvider>>>,
     /// By the hash of the code and the guest's key.
     pub(crate) polls: Mutex<BTreeMap<[u8; 32], (BootInstant, Answer)>>,
+    refetch: Arc<tokio::sync::Mutex<Refetch>>,
+    /// When the audit trail last got a record of each user's ID token.
+    audited: Mutex<BTreeMap<UserId, BootInstant>>,
 }
 
 impl Logins {
@@ -64,6 +73,56 @@ impl Logins {
                 Fault::Final(cause) => KeyError::Provider(issuer, cause),
             })?)
         })
+    }
+
+    /// The claims of an ID token that a caller has brought. One that the known keys verify never
+    /// waits for the provider.
+    pub(crate) async fn claims(&self, provider: (Provider, ProviderOptions), token: &str) -> Result<Claims> {
+        jsonwebtoken::decode_header(token).map_err(|why| KeyError::BadIdToken(why.into()))?;
+        let check = || {
+            let (at, known) = self.provider.lock().clone()?;
+            (at.elapsed() < KEPT && known.is(&provider.0, &provider.1)).then(|| known.claims(token))
+        };
+        if let Some(Ok(claims)) = check() {
+            return Ok(claims);
+        }
+        // The provider may have changed its key.
+        let fetched = tokio::time::timeout(PROVIDER_WAIT, self.fetch_keys(provider.clone())).await;
+        match (check(), fetched) {
+            (Some(claims), _) => Ok(claims.map_err(KeyError::BadIdToken)?),
+            (None, Ok(Err(error))) => Err(error),
+            (None, _) => Err(KeyError::ProviderAway(provider.0.issuer, "its keys have not come yet".into()).into()),
+        }
+    }
+
+    /// One fetch runs at a time, and goes on if its caller gives up.
+    async fn fetch_keys(&self, (provider, options): (Provider, ProviderOptions)) -> Result<()> {
+        let mut last = Arc::clone(&self.refetch).lock_owned().await;
+        if let Some((at, outcome)) = &*last
+            && at.elapsed() < REFETCH_PAUSE
+        {
+            return outcome.clone();
+        }
+        let (cache, issuer) = (Arc::clone(&self.provider), provider.issuer.clone());
+        let fetch = tokio::task::spawn_blocking(move || {
+            let outcome: Result<()> = ProviderClient::new(provider, options)
+                .map(|found| *cache.lock() = Some((BootInstant::now(), Arc::new(found))))
+                .map_err(|fault| KeyError::ProviderAway(issuer, fault.into_cause()).into());
+            *last = Some((BootInstant::now(), outcome.clone()));
+            outcome
+        });
+        fetch.await.map_err(|_| KeyError::Unexpected)?
+    }
+
+    /// An ID token can be shown again and again, which must not fill the audit trail.
+    pub(crate) fn is_audited(&self, user: UserId) -> bool {
+        self.audited.lock().get(&user).is_some_and(|at| at.elapsed() < KEPT)
+    }
+
+    pub(crate) fn note_audited(&self, user: UserId) {
+        let mut all = self.audited.lock();
+        all.retain(|_, at| at.elapsed() < KEPT);
+        all.insert(user, BootInstant::now());
     }
 
     pub(crate) async fn poll(

@@ -186,6 +186,27 @@ impl KeyService {
         self.apply_once(by.1, changes).await
     }
 
+    /// Tells a gateway whose ID token it was shown.
+    pub(crate) async fn web_identity(&self, gateway: NodeName, token: &str) -> Result<KeyResponse> {
+        let vault = self.current().await?;
+        let claims = self.logins.claims(self.provider_of(&vault)?, token).await?;
+        // Unlike the token of a log-in, this one has been in other hands.
+        if claims.has_expired(Duration::ZERO) {
+            return Err(KeyError::ExpiredIdToken.into());
+        }
+        let user = vault.by_subject(&claims.sub).and_then(|(name, _)| UserId::of(name));
+        let user = user.ok_or_else(|| KeyError::NoSubject(claims.sub.clone()))?;
+        let name = NodeName::from(user);
+        // Refuses a disabled user.
+        self.metadata.issue(name).await?;
+        if !self.logins.is_audited(user) {
+            let how = format!("as subject {:?}, for S3 at {gateway}", claims.sub);
+            self.record((name, UpdateId::fresh()), MemberEvent::LogIn(how)).await?;
+            self.logins.note_audited(user);
+        }
+        Ok(KeyResponse::WebIdentity(user))
+    }
+
     pub(crate) fn provider_of(&self, vault: &Vault) -> Result<(Provider, ProviderOptions)> {
         let provider = vault.provider.clone().ok_or(KeyError::NoProvider)?;
         if vault.provider_options.is_empty() {

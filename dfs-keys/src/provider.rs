@@ -1,6 +1,6 @@
 //! Log-ins at an OpenID Connect provider, with the device grant (RFC 8628) and PKCE (RFC 7636). The
 //! key server itself fetches the ID token, and only once for each code, so no token can be
-//! replayed. All calls block.
+//! replayed for a certificate. All calls to the provider block.
 
 use std::sync::OnceLock;
 use std::time::{Duration, SystemTime};
@@ -111,8 +111,16 @@ struct Keys {
 }
 
 #[derive(Deserialize)]
-struct Claims {
-    sub: String,
+pub(crate) struct Claims {
+    pub(crate) sub: String,
+    exp: f64,
+}
+
+impl Claims {
+    pub(crate) fn has_expired(&self, leeway: Duration) -> bool {
+        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        self.exp <= now.saturating_sub(leeway).as_secs_f64()
+    }
 }
 
 struct Http(Agent);
@@ -280,6 +288,11 @@ impl ProviderClient {
         }
     }
 
+    /// Checks all but the expiry, with the keys that are at hand.
+    pub(crate) fn claims(&self, token: &str) -> Result<Claims, Cause> {
+        decode(token, self.keys.clone(), &self.provider)
+    }
+
     fn subject(&self, token: &str) -> Result<String, Fault> {
         // The provider may have changed its key since.
         verify(token, self.keys.clone(), &self.provider).or_else(|_| {
@@ -293,7 +306,16 @@ impl ProviderClient {
 }
 
 /// OpenID Connect Core, section 3.1.3.7. Returns the subject.
-fn verify(token: &str, Keys { keys }: Keys, provider: &Provider) -> Result<String, Cause> {
+fn verify(token: &str, keys: Keys, provider: &Provider) -> Result<String, Cause> {
+    let claims = decode(token, keys, provider)?;
+    if claims.has_expired(Duration::from_secs(LEEWAY_S)) {
+        return Err("its ID token has expired".into());
+    }
+    Ok(claims.sub)
+}
+
+/// Leaves the expiry to the caller.
+fn decode(token: &str, Keys { keys }: Keys, provider: &Provider) -> Result<Claims, Cause> {
     let header = jsonwebtoken::decode_header(token)?;
     let mut keys = keys
         .into_iter()
@@ -308,7 +330,9 @@ fn verify(token: &str, Keys { keys }: Keys, provider: &Provider) -> Result<Strin
     validation.set_audience(&[&provider.client_id]);
     validation.set_required_spec_claims(&["iss", "aud", "sub", "exp"]);
     validation.leeway = LEEWAY_S;
-    Ok(jsonwebtoken::decode::<Claims>(token, &key, &validation)?.claims.sub)
+    validation.validate_exp = false;
+    validation.validate_nbf = true;
+    Ok(jsonwebtoken::decode::<Claims>(token, &key, &validation)?.claims)
 }
 
 #[cfg(test)]
@@ -347,6 +371,7 @@ mod tests {
             (&own, "EdDSA", ("iss", json!("https://other.example"))),
             (&own, "EdDSA", ("aud", json!("mail"))),
             (&own, "EdDSA", ("exp", json!(1_000))),
+            (&own, "EdDSA", ("nbf", json!(3_999_999_000_u64))),
             (&own, "EdDSA", ("exp", json!("4000000000"))),
         ] {
             assert_eq!(subject(signer, alg, claim.clone()), None, "{alg} {claim:?}");

@@ -82,6 +82,8 @@ fn authorize(peer: NodeName, request: &KeyRequest) -> Result<(), KeyError> {
         KeyRequest::Renew(_) => return Ok(()),
         KeyRequest::S3Secret(_) if UserId::of(peer).is_some() => (&[], "have the secret of an S3 key"),
         KeyRequest::S3Secret(_) => (&[Role::Client, Role::Admin], "have the secret of an S3 key"),
+        KeyRequest::WebIdentity(_) if UserId::of(peer).is_some() => (&[], "have an ID token checked"),
+        KeyRequest::WebIdentity(_) => (&[Role::Client, Role::Admin], "have an ID token checked"),
         KeyRequest::Lend { .. } | KeyRequest::Consensus { .. } => (&[Role::Keys], "act as a key server"),
     };
     roles
@@ -120,6 +122,7 @@ impl KeyService {
             KeyRequest::Renew(key) => self.renew(identity, key).await.map(KeyResponse::Certificate),
             _ if !self.leads() => Err(KeyError::NotLeader.into()),
             KeyRequest::Fetch { claim, purpose, to } => self.fetch(peer, claim, purpose, to).await,
+            KeyRequest::WebIdentity(token) => Box::pin(self.web_identity(peer, &token.0)).await,
             request => self.administer(identity, request).await,
         }
     }

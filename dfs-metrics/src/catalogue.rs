@@ -245,6 +245,16 @@ singles! {
         DiskCacheHits = "dfs_mount_disk_cache_hits", None, Counter, MOUNTS, "Pieces of files that were read from the cache on the local disk.";
         DiskCacheMisses = "dfs_mount_disk_cache_misses", None, Counter, MOUNTS, "Pieces that were fetched into it.";
         GatewayThrottled = "dfs_gateway_throttled", None, Counter, MOUNTS, "Requests that a gateway has refused because of a user's rate limit.";
+        GatewayDelayed = "dfs_gateway_delayed", None, Counter, MOUNTS,
+            "Requests that have waited at a gateway because of a user's rate limit.";
+        GatewayAnonymous = "dfs_gateway_anonymous", None, Counter, MOUNTS,
+            "Requests to a gateway without credentials.";
+        GatewayExpired = "dfs_gateway_expired_objects", None, Counter, MOUNTS,
+            "Objects that lifecycle rules have deleted.";
+        GatewayAborted = "dfs_gateway_aborted_uploads", None, Counter, MOUNTS,
+            "Multipart uploads that lifecycle rules have aborted.";
+        GatewayLifecycleFailures = "dfs_gateway_lifecycle_failures", None, Counter, MOUNTS,
+            "Scans of a bucket that could not apply all its lifecycle rules.";
         ReadAheadHits = "dfs_mount_read_ahead_hits", None, Counter, MOUNTS,
             "Pieces of files that were read ahead when a program asked for them.";
         ReadAheadMisses = "dfs_mount_read_ahead_misses", None, Counter, MOUNTS,

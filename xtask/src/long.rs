@@ -170,11 +170,12 @@ const ALL: &[Long] = &[
     },
     Long {
         name: "gateway",
-        takes: "6 min",
-        what: "rclone and restic behind HAProxy, TLS, 10,000 connections, one rate over three gateways, 5 GiB in parts",
+        takes: "20 min",
+        what: "six clients, Chromium, HAProxy, TLS, 10,000 connections, 2,500 slow transfers, one rate over three gateways, uploads of 5 GiB",
         run: |more| {
-            crate::tools::install_packagers(&["haproxy", "openssl", "rclone", "restic"].map(|name| (name, name)))?;
-            ignored_tests(&with(&["gateway_at_length::"], more))
+            let mut tests = testing::ignored_end_to_end()?;
+            tests.env("DFS_GATEWAY_CLIENTS", crate::tools::install_gateway_clients()?);
+            run::run(tests.args(with(&["gateway_at_length::"], more)))
         },
     },
     Long {

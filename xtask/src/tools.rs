@@ -3,10 +3,11 @@
 
 use std::fs::File;
 use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
 
 use anyhow::{Result, bail, ensure};
 
-use crate::pins::{CARGO_DEB, NEXTEST, PYTHON_LINTERS, S3_CLIENTS, SUITES};
+use crate::pins::{CARGO_DEB, GATEWAY_JAVASCRIPT, GATEWAY_PYTHON, NEXTEST, PYTHON_LINTERS, S3_CLIENTS, SUITES};
 use crate::run::{cargo, command, search_path, target, tools};
 use crate::steps::Lane;
 
@@ -135,6 +136,21 @@ pub(crate) fn install_programs(lane: Lane) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Installs what `long gateway` needs. Returns the directory of its Python and its Node modules.
+pub(crate) fn install_gateway_clients() -> Result<PathBuf> {
+    install_packagers(&["chromium", "haproxy", "npm", "openssl", "rclone", "restic"].map(|name| (name, name)))?;
+    install_packagers(&[("chromedriver", "chromium-driver")])?;
+    let (lane, directory) = (Lane::Front, tools().join("gateway"));
+    let pip = directory.join("bin/pip");
+    if !pip.exists() {
+        lane.run(command("python3", "-m venv").arg(&directory))?;
+    }
+    lane.run(&mut command(pip, &format!("install -q {GATEWAY_PYTHON}")))?;
+    let line = format!("install --no-audit --no-fund --save-exact {GATEWAY_JAVASCRIPT} --prefix");
+    lane.run(command("npm", &line).arg(&directory))?;
+    Ok(directory)
 }
 
 /// Fetches a program from conda-forge. Returns whether it is installed.

@@ -31,11 +31,13 @@ pub fn change<S: Rows + ?Sized>(
     };
     let checker = Checker::new(&*rows, hasher, context.session, user);
     let verdict = checker.check_change(op);
-    let levels = checker.climbed_levels();
+    let (levels, route) = (checker.climbed_levels(), checker.route());
     rows.charge(levels);
     verdict?;
-    let mut change = ops::apply(&mut Transaction::new(rows, counters, hasher, context), op)?;
+    let mut change = ops::apply(&mut Transaction::new(rows, counters, hasher, context).by(route), op)?;
     volumes::account(rows, counters, held_creation.unwrap_or(Cause::Change(context.session)))?;
-    Checker::new(&*rows, hasher, context.session, user).show_change(&mut change)?;
+    Checker::new(&*rows, hasher, context.session, user)
+        .after(route)
+        .show_change(&mut change)?;
     Ok(change)
 }

@@ -42,6 +42,7 @@ mod read;
 mod refusal;
 mod release;
 mod removed;
+mod route;
 mod rows;
 pub mod state;
 pub mod store;

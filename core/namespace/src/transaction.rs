@@ -17,6 +17,7 @@ use crate::obstacle::{Growing, Obstacle, OpError, OpResult};
 use crate::refusal::Refusal;
 use crate::release::has_protocol_37;
 use crate::removed::Passage;
+use crate::route::Route;
 use crate::store::keys::{self, PROBES, Slot};
 use crate::store::{self, Overlay, Rows, StoreError};
 
@@ -183,6 +184,7 @@ pub(crate) struct Transaction<'t, 's, S: Rows + ?Sized> {
     pub(crate) counters: &'t mut Counters,
     pub(crate) hasher: &'t dyn NameHash,
     pub(crate) context: Context<'t>,
+    pub(crate) route: Route,
 }
 
 impl<S: Rows + ?Sized> fmt::Debug for Transaction<'_, '_, S> {
@@ -205,7 +207,12 @@ impl<'t, 's, S: Rows + ?Sized> Transaction<'t, 's, S> {
             counters,
             hasher,
             context,
+            route: Route::Ordinary,
         }
+    }
+
+    pub(crate) fn by(self, route: Route) -> Self {
+        Self { route, ..self }
     }
 
     pub(crate) fn now(&self) -> Timestamp {

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use dfs_command::{Failure, Outcome};
 use dfs_common::access::{ACCESS_ATTRIBUTE, Reason, Rights, Subject};
+use dfs_common::grants::{Grants, REVOKE};
 use dfs_common::wire::namespace::{AccessAnswer, AccessExplained};
 use dfs_common::{AccessList, InodeId, Permissions, PrincipalName};
 use rustix::io::Errno;
@@ -31,6 +32,8 @@ pub struct AclView {
     pub entries: Vec<String>,
     /// Inode of the file or directory whose list it is.
     pub from: Option<u64>,
+    /// What its own bucket policy or S3 ACL allows besides.
+    pub grants: Vec<String>,
 }
 
 #[derive(Debug, Serialize, JsonSchema)]
@@ -88,12 +91,14 @@ pub struct AclVerdict {
 }
 
 pub(crate) async fn get(admin: &Admin, PathRequest { path }: &PathRequest) -> Outcome<AclView> {
-    let (from, list) = ask(&Target::new(admin, path, Place::of)?, None).await?.list.unzip();
+    let target = Target::new(admin, path, Place::of)?;
+    let (from, list) = ask(&target, None).await?.list.unzip();
     let entries = list.map(|it| it.to_string()).unwrap_or_default();
     Ok(AclView {
         path: path.display().to_string(),
         entries: entries.split_whitespace().map(str::to_owned).collect(),
         from: from.map(InodeId::get),
+        grants: grants(&target).await?.lines(),
     })
 }
 
@@ -131,8 +136,21 @@ pub(crate) async fn explain(admin: &Admin, AclQuestion { user, path }: &AclQuest
 
 pub(crate) async fn check(admin: &Admin, request: &AclCheck) -> Outcome<AclVerdict> {
     let explained = ask_about(&Target::new(admin, &request.path, Place::of)?, &request.user).await?;
-    let granted = !explained.disabled && explained.barrier.is_none() && explained.granted.contains(request.permissions);
-    Ok(AclVerdict { granted })
+    let is_listed = !explained.disabled && explained.barrier.is_none() && !is_anonymous(&explained);
+    let (may, has_grant) = (explained.rights, is_by_grant(&explained));
+    let sources = [
+        (is_listed, explained.granted),
+        (has_grant && may.read, Permissions::READ),
+        (has_grant && may.write, Permissions::WRITE),
+    ];
+    let all = sources
+        .iter()
+        .filter(|it| it.0)
+        .map(|it| it.1)
+        .reduce(Permissions::union);
+    Ok(AclVerdict {
+        granted: all.is_some_and(|all| all.contains(request.permissions)),
+    })
 }
 
 async fn ask(target: &Target<'_>, user: Option<&PrincipalName>) -> Outcome<AccessAnswer> {
@@ -149,6 +167,12 @@ async fn ask_about(target: &Target<'_>, user: &PrincipalName) -> Outcome<AccessE
 async fn why(explained: &AccessExplained, target: &Target<'_>) -> String {
     if explained.disabled {
         return "the user is disabled".to_owned();
+    }
+    if is_by_grant(explained) {
+        return "a bucket policy or S3 ACL grants that; see dfs acl get, also of its bucket".to_owned();
+    }
+    if is_anonymous(explained) {
+        return "nothing grants it to anyone".to_owned();
     }
     let Some(barrier) = explained.barrier else {
         return rule(explained);
@@ -230,6 +254,13 @@ pub(crate) fn rule(explained: &AccessExplained) -> String {
 /// old one. Works from the top down, so that files created meanwhile inherit the new list.
 async fn change(place: &Target<'_>, value: &str) -> Outcome<()> {
     let before = governor(place).await?;
+    if grants(place).await?.opens() {
+        write(place, REVOKE).await?;
+        report::note(&format!(
+            "{}: the grants of its bucket policy and S3 ACL are revoked",
+            place.path.display()
+        ));
+    }
     write(place, value).await?;
     if before == place.inode().await?.to_string() && governor(place).await? == before {
         // Its own list has changed, and everything that inherits it has the change already.
@@ -322,4 +353,24 @@ pub fn verbs(rights: Rights) -> String {
         [] => "do nothing with".to_owned(),
         verbs => verbs.join(", "),
     }
+}
+
+async fn grants(target: &Target<'_>) -> Outcome<Grants> {
+    Ok(target.connect(Use::Read).await?.client.grants(target.bytes()).await?)
+}
+
+fn is_anonymous(explained: &AccessExplained) -> bool {
+    explained.posix.uid == dfs_common::User::anonymous().uid
+}
+
+/// Whether the user may do more than modes and lists allow.
+fn is_by_grant(it: &AccessExplained) -> bool {
+    let is_reached = it.barrier.is_none() && !is_anonymous(it);
+    let all = [
+        (it.rights.read, it.posix.read, Permissions::READ),
+        (it.rights.write, it.posix.write, Permissions::WRITE),
+        (it.rights.execute, it.posix.execute, Permissions::READ),
+    ];
+    all.iter()
+        .any(|&(may, by_mode, needed)| may && !(is_reached && by_mode && it.granted.contains(needed)))
 }

@@ -59,9 +59,9 @@ pub struct S3KeyRequest {
     /// How long it is valid, such as 90d [default: until it is revoked]
     #[arg(long = "for", value_name = "TIME", value_parser = seconds)]
     pub seconds: Option<u32>,
-    /// read, write and delete, separated by commas. The key never allows more than its user may
-    /// do
-    #[arg(long, value_name = "LIST", default_value = "read,write,delete")]
+    /// read, write, delete and share (for policies and public ACLs), separated by commas. The key
+    /// never allows more than its user may do
+    #[arg(long, value_name = "LIST", default_value = "read,write,delete,share")]
     pub permissions: Permissions,
 }
 

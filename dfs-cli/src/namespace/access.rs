@@ -37,11 +37,14 @@ fn cluster_of(path: &Path, given: &ClusterArgs) -> ClusterArgs {
 }
 
 fn print(view: &AclView) {
-    if view.entries.is_empty() {
+    if view.entries.is_empty() && view.grants.is_empty() {
         output::line(&format!("{}: no access list; permission bits alone decide", view.path));
         return;
     }
     for entry in &view.entries {
         output::line(entry);
+    }
+    for grant in &view.grants {
+        output::line(&format!("grant {grant}"));
     }
 }

@@ -1,5 +1,6 @@
 //! Calls about the users of the cluster.
 
+use dfs_common::grants::{GRANTS_ATTRIBUTE, Grants};
 use dfs_common::wire::members::Revoked;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update};
 use dfs_common::wire::namespace::{AccessAnswer, NamespaceAnswer, NamespaceRead};
@@ -38,6 +39,20 @@ impl AdminClient {
         match self.ask(&MetaRequest::Revoked, "the list of revocations").await? {
             MetaResponse::Revoked(revoked) => Ok(revoked),
             _ => Err(mismatch("metadata server")),
+        }
+    }
+
+    /// The grants that the inode at this path has itself.
+    #[doc(hidden)]
+    pub async fn grants(&self, path: &[u8]) -> Result<Grants> {
+        let read = |inode| NamespaceRead::GetXattr {
+            inode,
+            name: GRANTS_ATTRIBUTE.to_vec(),
+        };
+        match self.read_at(path, read).await {
+            Ok(NamespaceAnswer::Xattr(value)) => Ok(Grants::stored(&value)),
+            Err(error) if error.code != dfs_common::ErrorCode::NoAttribute => Err(error),
+            _ => Ok(Grants::default()),
         }
     }
 

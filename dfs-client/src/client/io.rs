@@ -21,6 +21,25 @@ use crate::kernel::Kernel;
 const HOLES_WAIT: Duration = Duration::from_secs(1);
 
 impl Client {
+    /// Frees what the handle has read ahead. Its reads then fetch only what they need.
+    #[doc(hidden)]
+    pub fn stop_read_ahead(&self, handle: FileHandleId) {
+        let open = self.mount().files.lock().handles.get(&handle).cloned();
+        if let Some(open) = open {
+            let mut ahead = open.ahead.lock();
+            ahead.clear();
+            ahead.is_off = true;
+        }
+    }
+
+    #[doc(hidden)]
+    pub fn resume_read_ahead(&self, handle: FileHandleId) {
+        let open = self.mount().files.lock().handles.get(&handle).cloned();
+        if let Some(open) = open {
+            open.ahead.lock().is_off = false;
+        }
+    }
+
     /// Reads at most `size` bytes; fewer only at the end of the file.
     ///
     /// ```no_run

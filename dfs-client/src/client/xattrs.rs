@@ -1,6 +1,7 @@
 //! Extended attributes. Some of them are the access list and the policy of an inode.
 
 use dfs_common::access::ACCESS_ATTRIBUTE;
+use dfs_common::grants::{GRANTS_ATTRIBUTE, Grants, REVOKE};
 use dfs_common::wire::namespace::{
     AccessAnswer, Caller, NamespaceAnswer, NamespaceOp, NamespaceRead, SetAccess, XattrMode,
 };
@@ -62,6 +63,9 @@ impl Client {
         mode: XattrMode,
     ) -> Result<()> {
         if name == ACCESS_ATTRIBUTE.as_bytes() {
+            if value == REVOKE.as_bytes() {
+                return Box::pin(self.revoke_grants(caller, inode)).await;
+            }
             let access = SetAccess::of_attribute(value)?;
             return self
                 .change(caller, NamespaceOp::SetAccess { inode, access })
@@ -86,6 +90,25 @@ impl Client {
             NamespaceAnswer::XattrNames(names) => Ok(names),
             _ => Err(mismatch()),
         }
+    }
+
+    /// A kernel lets only root name the attribute that has them.
+    async fn revoke_grants(&self, caller: Caller, inode: InodeId) -> Result<()> {
+        let found = self.attributes(inode).await?;
+        if found.rights.is_none() && ![0, found.uid].contains(&caller.uid) {
+            return Err(ErrorCode::NotPermitted.into());
+        }
+        let name = GRANTS_ATTRIBUTE.to_vec();
+        let op = match Grants::stored(&self.get_xattr(inode, &name).await?).revoked().value() {
+            Some(value) => NamespaceOp::SetXattr {
+                inode,
+                name,
+                value,
+                mode: XattrMode::Either,
+            },
+            None => NamespaceOp::RemoveXattr { inode, name },
+        };
+        self.change(caller, op).await.map(drop)
     }
 
     pub async fn remove_xattr(&self, caller: Caller, inode: InodeId, name: &[u8]) -> Result<()> {

@@ -164,6 +164,9 @@ impl Mount {
         deadline: Instant,
     ) -> Result<Bytes> {
         let file = &handle.file;
+        if handle.ahead.lock().is_off {
+            return self.fetch(file, offset, size, deadline).await.map(Bytes::from);
+        }
         let wanted = self.look_ahead(handle, offset, size, length, moment.generation);
         let Some(wanted) = wanted else {
             if let Some(bytes) = self.prefetched(file, (offset, size), length, deadline).await {

@@ -27,6 +27,7 @@ pub(crate) struct Ahead {
     pub(crate) window: ReadWindow,
     pub(crate) segments: BTreeMap<u64, Segment>,
     pub(crate) generation: u64,
+    pub(crate) is_off: bool,
 }
 
 impl Ahead {

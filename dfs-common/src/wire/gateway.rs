@@ -59,6 +59,27 @@ pub struct Identity {
     pub until: Option<Timestamp>,
 }
 
+impl Identity {
+    #[must_use]
+    pub fn anonymous() -> Self {
+        let User { name, uid, .. } = User::anonymous();
+        Self {
+            token: TokenId::of_user(UserId::ANONYMOUS),
+            id: UserId::ANONYMOUS,
+            name,
+            uid,
+            permissions: Permissions::READ,
+            issued: Timestamp::from_nanos(0),
+            until: None,
+        }
+    }
+
+    #[must_use]
+    pub fn is_anonymous(&self) -> bool {
+        self.id == UserId::ANONYMOUS
+    }
+}
+
 /// How many requests a user may make, over all gateways.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Display)]
 pub enum Rate {

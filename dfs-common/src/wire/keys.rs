@@ -116,6 +116,9 @@ pub enum KeyRequest {
     JoinTokens,
     /// A short certificate with which an administrator acts for a member. From protocol 37 on.
     Delegate(super::members::Delegation),
+    /// Whose this ID token of the cluster's provider is, for hosts and administrators. From
+    /// protocol 37 on.
+    WebIdentity(super::members::Confidential),
 }
 
 /// A change that an administrator asks the key service for.
@@ -192,6 +195,7 @@ pub enum KeyResponse {
     S3Secret(super::members::Confidential),
     JoinTokens(Vec<super::machines::JoinToken>),
     Dismissed(Vec<NodeName>),
+    WebIdentity(UserId),
 }
 
 /// The KEKs of one volume.

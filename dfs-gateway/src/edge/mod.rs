@@ -2,6 +2,7 @@
 //! group checks every request of such a session as that user's.
 
 mod limiter;
+pub(crate) mod pace;
 
 use std::collections::HashMap;
 use std::num::NonZeroUsize;
@@ -34,9 +35,12 @@ const LOOKUPS_MAX: usize = 8;
 const LOOKUP_TIME: Duration = Duration::from_secs(10);
 /// A refusal is held back this long, so that a flood costs little processor time.
 const REFUSAL_DELAY: Duration = Duration::from_millis(100);
-/// KiB of bodies in memory, for all callers and for one.
-const ROOM_KIB: usize = 512 << 10;
-const ROOM_OF_ONE_KIB: usize = ROOM_KIB / 4;
+/// KiB of bodies in memory, for all callers and for one. Fast transfers have a lane besides.
+const ROOM_KIB: usize = 1 << 20;
+const ROOM_OF_ONE_KIB: usize = ROOM_KIB / 2;
+const LANES_PER_PROCESSOR: usize = 12;
+const TURNS_PER_PROCESSOR: usize = 4;
+const LANES_MAX: usize = 96;
 
 /// What the cluster says about a credential.
 #[derive(Clone)]
@@ -70,7 +74,12 @@ pub struct Visitor {
     pub identity: Identity,
     /// Acts as that user.
     pub client: Client,
+    /// See [`Edge::host`].
+    pub(crate) host: Client,
     rooms: [Arc<Semaphore>; 2],
+    /// See [`pace`].
+    pub(crate) lanes: Arc<Semaphore>, pub(crate) turns: Arc<Semaphore>,
+    is_finalized: OnceCell<()>,
 }
 
 /// Memory for a body.
@@ -80,6 +89,16 @@ pub(crate) struct Room {
 }
 
 impl Visitor {
+    /// Whether the cluster has grants. They came with the anonymous user.
+    pub(crate) async fn has_grants(&self) -> Result<bool> {
+        let request = GatewayRequest::Identify(Credential::S3Key(Identity::anonymous().token));
+        let ask = || async { self.host.ask_as_gateway(request, LOOKUP_TIME).await.map(drop) };
+        match self.is_finalized.get_or_try_init(ask).await {
+            Err(error) if error.code == ErrorCode::NotFound => Ok(false),
+            known => known.map(|()| true),
+        }
+    }
+
     pub(crate) async fn room(&self, bytes: u64) -> Result<Room> {
         let mut permits = Vec::new();
         for room in &self.rooms {
@@ -107,7 +126,8 @@ pub struct Edge {
     lookups: Semaphore,
     limiters: Mutex<HashMap<UserId, (Arc<Limiter>, Instant)>>,
     sessions: Mutex<HashMap<TokenId, Slot>>,
-    room: Arc<Semaphore>,
+    room: Arc<Semaphore>, turns: Arc<Semaphore>,
+    lanes: Arc<Semaphore>,
 }
 
 fn has_expired(identity: &Identity) -> bool {
@@ -122,6 +142,7 @@ pub(crate) fn unix_seconds() -> i64 {
 impl Edge {
     /// `options` is called for every session, so that it can load a renewed certificate.
     pub async fn connect(options: impl Fn() -> Result<ClientOptions> + Send + Sync + 'static) -> Result<Arc<Self>> {
+        let processors = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
         let edge = Arc::new(Self {
             host: Client::connect(options()?).await?,
             options: Box::new(options),
@@ -131,6 +152,7 @@ impl Edge {
             limiters: Mutex::default(),
             sessions: Mutex::default(),
             room: Arc::new(Semaphore::new(ROOM_KIB)),
+            turns: Arc::new(Semaphore::new(processors * TURNS_PER_PROCESSOR)), lanes: Arc::new(Semaphore::new((processors * LANES_PER_PROCESSOR).min(LANES_MAX))),
         });
         let weak = Arc::downgrade(&edge);
         dfs_tasks::spawn(async move {
@@ -238,7 +260,7 @@ impl Edge {
         Ok(Principal { identity, secret })
     }
 
-    /// Counts one request against the user's rate.
+    /// Counts one request against the user's rate, and waits for its turn.
     ///
     /// # Errors
     /// After how many seconds the caller may try again.
@@ -251,12 +273,13 @@ impl Edge {
             *used = Instant::now();
             Arc::clone(limiter)
         };
-        let Err(wait) = limiter.take(&self.host, identity.id).await else {
+        Count::GatewayAnonymous.add(identity.is_anonymous().into());
+        if limiter.wait(&self.host, identity.id).await {
             return Ok(());
-        };
+        }
         Count::GatewayThrottled.add(1);
         tokio::time::sleep(REFUSAL_DELAY).await;
-        Err(wait.as_secs() + 1)
+        Err(1)
     }
 
     /// The session of a caller whose proof has been checked. `Overloaded`: all sessions are in use.
@@ -272,7 +295,10 @@ impl Edge {
                 Ok::<_, Error>(Arc::new(Visitor {
                     identity: identity.clone(),
                     client,
+                    host: self.host.clone(),
                     rooms,
+                    turns: Arc::clone(&self.turns), lanes: Arc::clone(&self.lanes),
+                    is_finalized: OnceCell::new(),
                 }))
             })
         };

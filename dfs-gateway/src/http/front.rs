@@ -1,4 +1,4 @@
-//! What every request passes before and after `s3s`.
+//! What surrounds every request: probes, CORS, traces, metrics, and the headers of all responses.
 
 use std::io;
 use std::sync::Arc;
@@ -12,28 +12,30 @@ use dfs_tasks::Span;
 use dfs_tasks::activity::{self, FinishedRequest};
 use hyper::body::Incoming;
 use hyper::header::{
-    ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION, CONTENT_SECURITY_POLICY,
-    CONTENT_TYPE, HOST, HeaderName, HeaderValue, ORIGIN, X_CONTENT_TYPE_OPTIONS,
+    ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderName,
+    HeaderValue, ORIGIN, X_CONTENT_TYPE_OPTIONS,
 };
-use hyper::http::request::Parts;
 use hyper::{HeaderMap, Method, Request, Response, StatusCode};
-use percent_encoding::percent_decode_str;
 use s3s::service::S3Service;
 use s3s::{Body, S3Error, S3Result, s3_error};
 use tokio::sync::Semaphore;
 
-use super::body::RequestBody;
 use super::cors::{self, CorsRequest};
-use super::{GatewayOptions, signature};
+use super::head::{Head, bucket_of_host};
+use super::pipeline::Pipeline;
+use super::{GatewayOptions, form, xml};
+use crate::body::RequestBody;
 use crate::edge::Edge;
-use crate::s3::{self, Bearer, Settings};
+use crate::s3::{self, Settings, Store};
 
 /// Reads of CORS rules at a time. Anybody can cause them.
 const CORS_READS_MAX: usize = 8;
 
-#[derive(Debug)]
+#[derive(derive_more::Debug)]
 pub(super) struct Front {
     pub(super) edge: Arc<Edge>,
+    #[debug(skip)]
+    pub(super) store: Arc<Store>,
     pub(super) options: GatewayOptions,
     pub(super) has_leader: AtomicBool,
     pub(super) is_draining: AtomicBool,
@@ -63,31 +65,6 @@ fn refusal(error: S3Error) -> Response<Body> {
         .unwrap_or_else(|_| text(StatusCode::INTERNAL_SERVER_ERROR, ""))
 }
 
-/// Whether clients reach the gateway over HTTPS.
-const fn is_private(options: &GatewayOptions) -> bool {
-    options.tls.is_some() || options.is_behind_tls
-}
-
-fn guard_customer_keys(head: &mut Parts, options: &GatewayOptions) -> S3Result<()> {
-    let is_key = |name: &str| [s3::OWN, s3::OF_SOURCE].iter().any(|start| name.starts_with(start));
-    // It would be ignored there, and the object stored without it.
-    let mut parameters = head.uri.query().unwrap_or_default().split('&');
-    if parameters.any(|it| is_key(&percent_decode_str(it).decode_utf8_lossy().to_ascii_lowercase())) {
-        return Err(s3_error!(InvalidRequest, "A customer's key belongs into headers"));
-    }
-    for (_, value) in head.headers.iter_mut().filter(|(name, _)| is_key(name.as_str())) {
-        if !is_private(options) {
-            return Err(s3_error!(
-                InvalidRequest,
-                "A customer's key is accepted only over HTTPS"
-            ));
-        }
-        // `s3s` can log headers.
-        value.set_sensitive(true);
-    }
-    Ok(())
-}
-
 /// Changes what `s3s` has written into a short body.
 fn amend(response: &mut Response<Body>, from: &str, to: &str) {
     if let Some(bytes) = response.body().bytes().filter(|it| !it.is_empty()) {
@@ -110,10 +87,13 @@ impl Front {
             root: options.root,
             region: options.region.clone(),
             umask: options.umask,
+            has_private_buckets: options.has_private_buckets,
         };
-        let service = s3::service(&edge, settings, options.domain.as_deref())?;
+        let store = Store::new(settings);
+        let service = s3::service(&store, options.domain.as_deref())?;
         Ok(Self {
             edge,
+            store,
             options,
             has_leader: AtomicBool::new(false),
             is_draining: AtomicBool::new(false),
@@ -159,6 +139,9 @@ impl Front {
                 .headers_mut()
                 .entry(CONTENT_TYPE)
                 .or_insert(HeaderValue::from_static("application/xml"));
+            if let Some(document) = response.body().bytes() {
+                *response.body_mut() = xml::sanitize(document).into();
+            }
             if let Some(trace) = span.trace() {
                 amend(
                     &mut response,
@@ -220,26 +203,23 @@ impl Front {
     }
 
     /// The bucket that a request names, and whether it names a key too.
-    fn target<'r, B>(&self, request: &'r Request<B>) -> (&'r str, bool) {
-        let (path, host) = (
-            request.uri().path().trim_start_matches('/'),
-            header(request.headers(), HOST).unwrap_or_default(),
-        );
-        let by_host = self
-            .options
-            .domain
-            .as_deref()
-            .and_then(|domain| host.strip_suffix(domain)?.strip_suffix('.'));
-        let (bucket, key) = by_host.map_or_else(|| path.split_once('/').unwrap_or((path, "")), |bucket| (bucket, path));
-        (bucket, !key.is_empty())
+    fn target<B>(&self, request: &Request<B>) -> (String, bool) {
+        let path = request.uri().path().trim_start_matches('/');
+        if let Some(bucket) = bucket_of_host(request.headers(), self.options.domain.as_deref()) {
+            return (bucket, !path.is_empty());
+        }
+        let (bucket, key) = path.split_once('/').unwrap_or((path, ""));
+        (bucket.to_owned(), !key.is_empty())
     }
 
     fn operation<B>(&self, request: &Request<B>) -> GatewayOperation {
-        match (request.method().as_str(), self.target(request).1) {
+        let (bucket, has_key) = self.target(request);
+        let is_form = request.method() == Method::POST && form::is_form(request.headers());
+        match (request.method().as_str(), has_key || is_form) {
             ("GET" | "HEAD", true) => GatewayOperation::Get,
             ("GET" | "HEAD", false) => GatewayOperation::List,
             ("PUT" | "POST", true) => GatewayOperation::Put,
-            ("DELETE", _) | ("POST", false) => GatewayOperation::Remove,
+            ("DELETE", _) | ("POST", false) if !bucket.is_empty() => GatewayOperation::Remove,
             _ => GatewayOperation::Other,
         }
     }
@@ -255,7 +235,7 @@ impl Front {
                 .unwrap_or_default()
                 .to_owned(),
         });
-        let bucket = self.target(&request).0.to_owned();
+        let bucket = self.target(&request).0;
         let allowed = match &asked {
             Some(asked) => {
                 let _turn = self.cors_reads.acquire().await;
@@ -283,23 +263,14 @@ impl Front {
     }
 
     async fn call(&self, request: Request<RequestBody>) -> S3Result<Response<Body>> {
-        let (mut head, body) = request.into_parts();
-        let body = Body::http_body(body);
-
-        guard_customer_keys(&mut head, &self.options)?;
-        let scheme = header(&head.headers, AUTHORIZATION).and_then(|it| it.split_once(' '));
-        if let Some((_, token)) = scheme.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer")) {
-            if !is_private(&self.options) {
-                return Err(s3_error!(
-                    AccessDenied,
-                    "A bearer token is accepted only over HTTPS; revoke this one"
-                ));
-            }
-            head.extensions.insert(Bearer(token.trim().to_owned()));
-            head.headers.remove(AUTHORIZATION);
-        }
-        let request = Request::from_parts(head, body);
-        signature::check(&request, &self.options.region)?;
-        self.service.call(request).await.map_err(|_| s3_error!(InternalError))
+        let (parts, body) = request.into_parts();
+        let head = Head::parse(parts, self.options.domain.as_deref())?;
+        let pipeline = Pipeline {
+            edge: &self.edge,
+            service: &self.service,
+            region: &self.options.region,
+            is_private: self.options.tls.is_some() || self.options.is_behind_tls,
+        };
+        Box::pin(pipeline.answer(head, Body::http_body(body))).await
     }
 }

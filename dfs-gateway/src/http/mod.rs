@@ -1,9 +1,14 @@
 //! Takes connections, reports to the leader, and drains.
 
-mod body;
 mod cors;
+mod form;
 mod front;
+mod head;
+mod operations;
+mod payload;
+mod pipeline;
 mod signature;
+mod xml;
 
 use std::convert::Infallible;
 use std::io;
@@ -28,6 +33,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use self::front::Front;
+use crate::body;
 use crate::edge::Edge;
 
 const CONNECTIONS_MAX: usize = 16_384;
@@ -36,6 +42,8 @@ const HEAD_TIME: Duration = Duration::from_secs(20);
 const HEAD_MAX_BYTES: usize = 64 << 10;
 /// For requests that are in progress when the gateway stops listening.
 const DRAIN_TIME: Duration = Duration::from_secs(30);
+/// Otherwise the kernel takes in several MiB for each slow download. Bytes in flight do not count.
+const UNSENT_MAX_BYTES: u32 = 128 << 10;
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 const REPORT_EVERY: Duration = Duration::from_millis(REPORT_EVERY_MS);
 
@@ -84,6 +92,7 @@ pub struct GatewayOptions {
     /// Under which buckets also have host names of their own.
     pub domain: Option<String>,
     pub umask: u32,
+    pub has_private_buckets: bool,
     pub tls: Option<Tls>,
     /// A proxy has ended TLS, so bearer tokens are accepted without it.
     pub is_behind_tls: bool,
@@ -141,6 +150,7 @@ impl Gateway {
         tokio::select! {
             () = life => {}
             () = reports => {}
+            () = crate::s3::lifecycle::run(Arc::clone(&front.edge), Arc::clone(&front.store)) => {}
         }
         let _ = front
             .edge
@@ -171,6 +181,7 @@ async fn accept(front: &Arc<Front>, listener: TcpListener, connections: &TaskTra
 
 async fn greet(front: Arc<Front>, stream: TcpStream, closing: CancellationToken) -> io::Result<()> {
     stream.set_nodelay(true)?;
+    socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_MAX_BYTES)?;
     // A connection gets its buffers only when it says something.
     let Some(spoken) = closing.run_until_cancelled(timeout(HEAD_TIME, stream.readable())).await else {
         return Ok(());

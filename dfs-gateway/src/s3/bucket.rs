@@ -1,12 +1,13 @@
-//! One caller's view of a bucket: finds objects, and publishes them with one commit each. No
-//! symlink is ever followed.
+//! One caller's view of a bucket: finds objects. No symlink is ever followed.
 
+use std::num::NonZeroUsize;
 use std::sync::Arc;
+use std::time::Duration;
 
 use dfs_client::Client;
 use dfs_client::staged::Staged;
 use dfs_common::wire::meta::InodeVersion;
-use dfs_common::wire::namespace::{Attributes, FileKind, NewMode};
+use dfs_common::wire::namespace::{Attributes, FileKind, NamespaceAnswer, NamespaceRead, NewMode};
 use dfs_common::wire::transaction::{Action, Atomic, Content, Guard, Step};
 use dfs_common::{ErrorCode, InodeId, Result, ValidName};
 use lru::LruCache;
@@ -20,11 +21,15 @@ use super::error::{OrS3, is_gone, keeps_changing, of_cluster};
 use super::key::Key;
 use super::names::Directories;
 use super::record::{Digests, Encryption, IMPLICIT, Record, Records, may_read};
-use super::transfer::{CALLER, Source};
+use super::source::Source;
+use super::transfer::CALLER;
 use crate::edge::Visitor;
 
 /// How often a request begins again because others have changed its path.
 pub(super) const ATTEMPTS: u32 = 64;
+const CACHED_MAX: NonZeroUsize = NonZeroUsize::new(16_384).unwrap();
+/// A session forgets its former rights within [`ATTEMPTS`] of these.
+const NEW_RIGHTS_PAUSE: Duration = Duration::from_millis(50);
 /// Above this, a request first asks whether there is room for it.
 const UNASKED_MAX_BYTES: u64 = 16 << 20;
 
@@ -33,16 +38,36 @@ pub(crate) struct Settings {
     pub(crate) root: InodeId,
     pub(crate) region: String,
     pub(crate) umask: u32,
+    pub(crate) has_private_buckets: bool,
 }
 
 /// What all requests share.
 #[derive(Debug)]
-pub(super) struct Store {
+pub(crate) struct Store {
     pub(super) settings: Settings,
     pub(super) records: Records,
     /// The default encryption of buckets, and when it was read.
     pub(super) defaults: Mutex<LruCache<InodeId, (Instant, Option<Encryption>)>>,
     pub(super) directories: Directories,
+    /// Whether this version of an inode has the content that its record describes.
+    pub(super) comparisons: Mutex<LruCache<(InodeId, u64, i64), Verdict>>,
+    /// A bucket has new lifecycle rules.
+    pub(super) new_rules: tokio::sync::Notify,
+}
+
+type Verdict = Arc<tokio::sync::OnceCell<bool>>;
+
+impl Store {
+    pub(crate) fn new(settings: Settings) -> Arc<Self> {
+        Arc::new(Self {
+            settings,
+            records: Records::new(),
+            defaults: Mutex::new(LruCache::new(CACHED_MAX)),
+            directories: Directories::new(),
+            comparisons: Mutex::new(LruCache::new(CACHED_MAX)),
+            new_rules: tokio::sync::Notify::new(),
+        })
+    }
 }
 
 #[derive(Clone)]
@@ -80,18 +105,6 @@ impl Object {
     pub(super) fn unchanged(&self) -> Guard {
         Guard::Unchanged(InodeVersion::from(&self.attributes))
     }
-}
-
-/// What a write gives a key.
-pub(super) struct Publication<'a> {
-    /// With its length. `None`: the key is a directory. A name is relative to the bucket.
-    pub(super) content: Option<(Content, u64)>,
-    pub(super) staged: Option<&'a Staged>,
-    pub(super) record: Record,
-    pub(super) if_match: Option<&'a ETagCondition>,
-    pub(super) if_none_match: Option<&'a ETagCondition>,
-    /// If this fails, the result is `ConditionalRequestConflict`.
-    pub(super) guard: Option<Guard>,
 }
 
 pub(super) fn step(path: &[ValidName], action: Action) -> Step {
@@ -135,7 +148,17 @@ impl Bucket {
     pub(super) async fn open(&self, name: &str) -> S3Result<Self> {
         let (directories, root) = (&self.store.directories, self.store.settings.root);
         let name = ValidName::new(name).map_err(|_| s3_error!(InvalidBucketName))?;
-        let inode = self.child(root, &name).await?.ok_or_else(|| s3_error!(NoSuchBucket))?;
+        // Names of buckets are no secret in S3, and the group shows an anonymous caller no missing ones.
+        let client = if self.visitor.identity.is_anonymous() {
+            &self.visitor.host
+        } else {
+            self.client()
+        };
+        let inode = client
+            .child(root, &name)
+            .await
+            .if_there()?
+            .ok_or_else(|| s3_error!(NoSuchBucket))?;
         if directories.is_directory(self.client(), inode).await.if_there()? != Some(true) {
             return Err(s3_error!(NoSuchBucket));
         }
@@ -186,16 +209,22 @@ impl Bucket {
         self.client().commit(CALLER, atomic, staged)
     }
 
-    /// The last inode that exists on a path, and how many of the names lead there.
-    pub(super) async fn walk(&self, path: &[ValidName]) -> Result<(InodeId, usize)> {
-        let mut at = self.inode;
+    /// The bucket, and the inodes that exist on a path.
+    pub(super) async fn inodes(&self, path: &[ValidName]) -> Result<Vec<InodeId>> {
+        let mut all = vec![self.inode];
         for (depth, name) in path.iter().enumerate() {
-            match self.client().child(at, name).await {
-                Err(error) if error.code == ErrorCode::NotFound => return Ok((at, depth)),
-                found => at = found?,
+            match self.client().child(all[depth], name).await {
+                Err(error) if error.code == ErrorCode::NotFound => break,
+                found => all.push(found?),
             }
         }
-        Ok((at, path.len()))
+        Ok(all)
+    }
+
+    /// The last inode that exists on a path, and how many of the names lead there.
+    pub(super) async fn walk(&self, path: &[ValidName]) -> Result<(InodeId, usize)> {
+        let all = self.inodes(path).await?;
+        Ok((all[all.len() - 1], all.len() - 1))
     }
 
     pub(super) async fn resolve(&self, path: &[ValidName]) -> S3Result<Option<InodeId>> {
@@ -211,6 +240,17 @@ impl Bucket {
         self.client().child(parent, name).await.if_there()
     }
 
+    /// Rights in the files of others may come from a grant far above, which no lease covers.
+    pub(super) async fn confirmed(&self, cached: Attributes, read: NamespaceRead) -> Result<Attributes> {
+        if cached.uid == self.visitor.identity.uid {
+            return Ok(cached);
+        }
+        match self.client().read_uncached(&[read]).await?.pop().transpose()? {
+            Some(NamespaceAnswer::Attributes(found)) => Ok(found),
+            _ => Err(ErrorCode::BadMessage.into()),
+        }
+    }
+
     async fn attributes(&self, key: &Key) -> Result<Attributes> {
         let kind = if key.is_directory {
             FileKind::Directory
@@ -218,14 +258,20 @@ impl Bucket {
             FileKind::Regular
         };
         let found = match self.walk(key.above()).await? {
-            (parent, depth) if depth == key.above().len() => Some(self.client().lookup(parent, key.last()).await?),
+            (parent, depth) if depth == key.above().len() => {
+                let (name, cached) = (key.last().clone(), self.client().lookup(parent, key.last()).await?);
+                Some(self.confirmed(cached, NamespaceRead::Lookup { parent, name }).await?)
+            }
             _ => None,
         };
         Ok(found.filter(|found| found.kind == kind).ok_or(ErrorCode::NotFound)?)
     }
 
     async fn describe(&self, attributes: Attributes) -> Result<Object> {
-        let record = self.store.records.of_one(self.client(), &attributes).await?;
+        let record = match self.store.records.of_one(self.client(), &attributes).await {
+// A grant for its name no longer reaches a file that was replaced.
+Err(error) if error.code == ErrorCode::AccessDenied && may_read(&attributes) && attributes.uid != self.visitor.identity.uid => return Err(ErrorCode::StaleInode.into()),
+record => record?, };
         // A directory is an object only if somebody has put it.
         let record = record
             .or_else(|| attributes.file.as_ref().map(|_| Arc::default()))
@@ -263,7 +309,13 @@ impl Bucket {
             if key.is_directory || !may_read(&found) {
                 return Ok((self.describe(found).await?, None));
             }
-            let source = Source::open(&self.visitor, found.inode).await?;
+            let source = match Source::open(&self.visitor, found.inode).await {
+                Err(error) if error.code == ErrorCode::AccessDenied && found.uid != self.visitor.identity.uid => {
+                    tokio::time::sleep(NEW_RIGHTS_PAUSE).await;
+                    return Err(ErrorCode::StaleInode.into());
+                }
+                source => source?,
+            };
             Ok((self.describe(source.attributes.clone()).await?, Some(source)))
         };
         Self::persist(open).await?.ok_or_else(|| s3_error!(NoSuchKey))
@@ -312,69 +364,5 @@ impl Bucket {
             }
         }
         false
-    }
-
-    /// The guards under which the conditions of a write hold.
-    async fn guards(&self, key: &Key, what: &Publication<'_>) -> S3Result<Vec<Guard>> {
-        let mut guards = Vec::from_iter(what.guard.clone());
-        if what.if_match.is_none() && what.if_none_match.is_none() {
-            return Ok(guards);
-        }
-        // First, so that whatever appears after the next look fails the guard.
-        let walked = self.walk(&key.names).await.if_there()?;
-        match self.find(key).await? {
-            Some(object)
-                if what.if_none_match.is_some_and(|it| object.matches(it))
-                    || what.if_match.is_some_and(|it| !object.matches(it)) =>
-            {
-                return Err(s3_error!(PreconditionFailed));
-            }
-            Some(object) => guards.push(object.unchanged()),
-            None if what.if_match.is_some() => return Err(s3_error!(NoSuchKey)),
-            None => {
-                let (parent, depth) = match walked {
-                    Some((at, depth)) if depth < key.names.len() => (at, depth),
-                    _ => self.walk(key.above()).await.or_s3()?,
-                };
-                guards.push(Guard::Name {
-                    parent,
-                    name: key.names[depth].clone(),
-                    inode: None,
-                });
-            }
-        }
-        Ok(guards)
-    }
-
-    /// Creates the directories above the key, and gives it its content and its record at one
-    /// instant.
-    pub(super) async fn publish(&self, key: &Key, what: Publication<'_>) -> S3Result<()> {
-        let directories = if key.is_directory { &key.names[..] } else { key.above() };
-        let mkdir = || Action::MkdirIfMissing {
-            mode: self.mode(0o777),
-            mark: IMPLICIT.to_vec(),
-        };
-        let mut steps: Vec<_> = (1..=directories.len())
-            .map(|depth| step(&directories[..depth], mkdir()))
-            .collect();
-        if let Some((content, length)) = what.content.clone() {
-            steps.push(put_content(&key.names, content, length, self.mode(0o666)));
-        }
-        steps.extend(key.is_directory.then(|| set_xattr(&key.names, IMPLICIT, None)));
-        steps.push(step(&key.names, what.record.store()));
-        let mut before = None;
-        for _ in 0..ATTEMPTS {
-            let guards = self.guards(key, &what).await?;
-            // Then it is the caller's own guard that has failed.
-            if before.replace(guards.clone()).is_some_and(|before| before == guards) && what.guard.is_some() {
-                break;
-            }
-            match self.commit_staged(guards, steps.clone(), what.staged.as_slice()).await {
-                Err(error) if error.code == ErrorCode::ConditionFailed => {}
-                Err(error) if error.code == ErrorCode::StaleInode => return Err(s3_error!(NoSuchBucket)),
-                done => return done.map_err(of_cluster),
-            }
-        }
-        Err(keeps_changing())
     }
 }

@@ -1,20 +1,22 @@
 //! Creates, lists and removes buckets.
 
 use dfs_common::ErrorCode;
-use dfs_common::wire::namespace::Attributes;
-use dfs_common::wire::transaction::Action;
+use dfs_common::grants::{Actions, Grants};
+use dfs_common::wire::namespace::{Attributes, NamespaceRead};
+use dfs_common::wire::transaction::{Action, Step};
 use s3s::dto::{self, CreateBucketInput, ListBucketsInput, ListBucketsOutput};
 use s3s::{S3Result, s3_error};
 
+use super::acl::Canned;
 use super::bucket::{Bucket, step};
 use super::error::{OrS3, of_cluster};
-use super::key::{UPLOADS, name};
+use super::key::name;
 use super::record::{may_read, time};
-use super::uploads;
+use super::{deletes, sharing, uploads};
 
 const LISTED_MAX: usize = 10_000;
 
-pub(super) async fn create(root: &Bucket, input: &CreateBucketInput) -> S3Result<()> {
+pub(super) async fn create(root: &Bucket, input: &CreateBucketInput, acl: Option<Canned>) -> S3Result<()> {
     let region = &root.store.settings.region;
     let wanted = input
         .create_bucket_configuration
@@ -27,16 +29,31 @@ pub(super) async fn create(root: &Bucket, input: &CreateBucketInput) -> S3Result
         return Err(s3_error!(InvalidBucketName, "No hyphen may be next to a dot"));
     }
     let path = [name(&input.bucket)?];
-    match root
-        .commit(Vec::new(), vec![step(&path, Action::Mkdir(root.mode(0o777)))])
-        .await
-    {
+    let is_private = root.store.settings.has_private_buckets || acl == Some(Canned::Private);
+    let mut steps = vec![step(
+        &path,
+        Action::Mkdir(root.mode(if is_private { 0o700 } else { 0o777 })),
+    )];
+    if let Some(grant) = acl.and_then(|it| it.grant(Actions::LIST)) {
+        sharing::check_sharing(root).await?;
+        let mut grants = Grants {
+            entries: [grant].into(),
+            ..Grants::default()
+        };
+        sharing::mark(root, &mut grants, &dto::PublicAccessBlockConfiguration::default());
+        steps.push(Step {
+            path: path.to_vec(),
+            ..sharing::store(grants)?
+        });
+    }
+    let is_as_asked = |found: &Attributes| {
+        found.file.is_none() && acl.is_none_or(|it| it == Canned::Private && found.mode & 0o055 == 0)
+    };
+    match root.commit(Vec::new(), steps).await {
         Err(error) if matches!(error.code, ErrorCode::Exists | ErrorCode::AccessDenied) => {
             match root.client().lookup(root.inode, &path[0]).await {
                 // S3 has this exception too.
-                Ok(found)
-                    if found.uid == root.visitor.identity.uid && found.file.is_none() && region == "us-east-1" =>
-                {
+                Ok(found) if found.uid == root.visitor.identity.uid && is_as_asked(&found) && region == "us-east-1" => {
                     Ok(())
                 }
                 Ok(found) if found.uid == root.visitor.identity.uid || found.rights.is_some_and(|may| may.write) => {
@@ -53,24 +70,25 @@ pub(super) async fn create(root: &Bucket, input: &CreateBucketInput) -> S3Result
 /// The caller's unfinished uploads do not keep a bucket.
 pub(super) async fn remove(root: &Bucket, text: &str) -> S3Result<()> {
     let bucket = root.open(text).await?;
-    let (names, _) = bucket.client().read_names(bucket.inode, 0, 2).await.or_s3()?;
-    if names
-        .iter()
-        .all(|entry| entry.name.as_bytes().starts_with(UPLOADS.as_bytes()))
-    {
+    let (path, mut steps) = ([name(text)?], Vec::new());
+    if let Ok(leftovers) = deletes::leftovers(&bucket).await {
         uploads::abort_all(&bucket).await?;
+        steps.extend(
+            leftovers
+                .into_iter()
+                .map(|it| step(&[&path[..], &it.path].concat(), it.action)),
+        );
     }
-    root.commit(Vec::new(), vec![step(&[name(text)?], Action::Rmdir)])
-        .await
-        .map_err(|error| match error.code {
-            ErrorCode::NotEmpty => s3_error!(
-                BucketNotEmpty,
-                "It has objects, or what only a mount shows: empty directories, links, or uploads of others"
-            ),
-            ErrorCode::NotFound => s3_error!(NoSuchBucket),
-            ErrorCode::OtherVolume => s3_error!(AccessDenied, "The bucket is a volume; remove it through a mount"),
-            _ => of_cluster(error),
-        })
+    steps.push(step(&path, Action::Rmdir));
+    root.commit(Vec::new(), steps).await.map_err(|error| match error.code {
+        ErrorCode::NotEmpty => s3_error!(
+            BucketNotEmpty,
+            "It has objects, or what only a mount shows: empty directories, links, or uploads of others"
+        ),
+        ErrorCode::NotFound => s3_error!(NoSuchBucket),
+        ErrorCode::OtherVolume => s3_error!(AccessDenied, "The bucket is a volume; remove it through a mount"),
+        _ => of_cluster(error),
+    })
 }
 
 /// Those that the caller may list.
@@ -125,8 +143,26 @@ pub(super) async fn readable(bucket: &Bucket) -> S3Result<Attributes> {
         .stat(bucket.inode)
         .await?
         .ok_or_else(|| s3_error!(NoSuchBucket))?;
+    let inode = bucket.inode;
+    let found = bucket
+        .confirmed(found, NamespaceRead::GetAttributes { inode })
+        .await
+        .or_s3()?;
     if !may_read(&found) {
-        bucket.client().read_names(bucket.inode, 0, 1).await.or_s3()?;
+        // The group refuses that, and records the refusal.
+        let read = [NamespaceRead::ReadNames {
+            inode,
+            cookie: 0,
+            limit: 1,
+        }];
+        bucket
+            .client()
+            .read_uncached(&read)
+            .await
+            .or_s3()?
+            .pop()
+            .transpose()
+            .or_s3()?;
     }
     Ok(found)
 }

@@ -1,13 +1,16 @@
-//! The checksums that clients send besides the MD5.
+//! The checksums that clients send.
 
+use aws_lc_rs::digest;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use crc_fast::CrcAlgorithm;
 use hyper::HeaderMap;
 use hyper::header::{HeaderName, HeaderValue};
-use s3s::checksum::ChecksumHasher;
+use md5::{Digest, Md5};
 use s3s::{S3Result, s3_error};
 use serde::{Deserialize, Serialize};
+
+use crate::body::Trailers;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
@@ -62,27 +65,20 @@ impl Algorithm {
         }
     }
 
-    pub(super) fn hasher(self) -> ChecksumHasher {
-        let mut hasher = ChecksumHasher::default();
-        match self {
-            Self::Crc32 => hasher.crc32 = Some(s3s::crypto::Crc32::default()),
-            Self::Crc32c => hasher.crc32c = Some(s3s::crypto::Crc32c::default()),
-            Self::Crc64nvme => hasher.crc64nvme = Some(s3s::crypto::Crc64Nvme::default()),
-            Self::Sha1 => hasher.sha1 = Some(s3s::crypto::Sha1::default()),
-            Self::Sha256 => hasher.sha256 = Some(s3s::crypto::Sha256::default()),
+    pub(super) fn hasher(self) -> Hasher {
+        match self.crc() {
+            Some((crc, bytes)) => Hasher::Crc(Box::new(crc_fast::Digest::new(crc)), bytes),
+            None if self == Self::Sha1 => Hasher::Sha(digest::Context::new(&digest::SHA1_FOR_LEGACY_USE_ONLY)),
+            None => Hasher::Sha(digest::Context::new(&digest::SHA256)),
         }
-        hasher
     }
 
-    pub(super) fn finish(self, hasher: ChecksumHasher) -> Checksum {
-        let all = hasher.finalize();
-        let value = all
-            .checksum_crc32
-            .or(all.checksum_crc32c)
-            .or(all.checksum_crc64nvme)
-            .or(all.checksum_sha1)
-            .or(all.checksum_sha256);
-        Checksum(self, value.unwrap_or_default())
+    pub(super) fn finish(self, hasher: Hasher) -> Checksum {
+        let value = match hasher {
+            Hasher::Crc(crc, bytes) => STANDARD.encode(&crc_fast::Digest::finalize(&crc).to_be_bytes()[8 - bytes..]),
+            Hasher::Sha(sha) => STANDARD.encode(sha.finish()),
+        };
+        Checksum(self, value)
     }
 
     /// With its length in bytes.
@@ -114,6 +110,70 @@ impl Algorithm {
         });
         Some(Checksum(self, STANDARD.encode(&whole.to_be_bytes()[8 - bytes..])))
     }
+}
+
+pub(super) enum Hasher {
+    /// With the length of its value in bytes.
+    Crc(Box<crc_fast::Digest>, usize),
+    Sha(digest::Context),
+}
+
+impl Hasher {
+    pub(super) fn update(&mut self, bytes: &[u8]) {
+        match self {
+            Self::Crc(crc, _) => crc_fast::Digest::update(crc, bytes),
+            Self::Sha(sha) => sha.update(bytes),
+        }
+    }
+}
+
+/// Refuses a request that names a checksum which the gateway cannot verify.
+pub(crate) fn check_kinds(headers: &HeaderMap) -> S3Result<()> {
+    for (name, value) in headers {
+        let name = name.as_str();
+        let kind = match name
+            .strip_prefix("x-amz-checksum-")
+            .or_else(|| name.strip_prefix("x-amz-sdk-checksum-"))
+        {
+            None | Some("mode" | "type") => continue,
+            Some("algorithm") if value.is_empty() => continue,
+            Some("algorithm") => value.to_str().unwrap_or_default(),
+            Some(kind) => kind,
+        };
+        Algorithm::named(kind)?;
+    }
+    Algorithm::of_request(headers).map(drop)
+}
+
+/// Checks a body in memory against `Content-MD5`, if there is one.
+pub(crate) fn verify_md5(headers: &HeaderMap, body: &[u8]) -> S3Result<()> {
+    match headers
+        .get("content-md5")
+        .map(|it| STANDARD.decode(it).unwrap_or_default())
+    {
+        Some(stated) if stated.len() != 16 => Err(s3_error!(InvalidDigest)),
+        Some(stated) if stated[..] != Md5::digest(body)[..] => {
+            Err(s3_error!(BadDigest, "The body does not match Content-MD5"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Checks a body in memory against the checksum in a header or trailer, if there is one.
+pub(crate) fn verify(headers: &HeaderMap, trailers: Option<&Trailers>, body: &[u8]) -> S3Result<()> {
+    let Some(algorithm) = Algorithm::of_request(headers)? else {
+        return Ok(());
+    };
+    let (name, mut hasher) = (algorithm.header(), algorithm.hasher());
+    hasher.update(body);
+    let stated = headers
+        .get(name)
+        .map(|it| it.as_bytes().to_vec())
+        .or_else(|| trailers?.get(name));
+    if stated != Some(algorithm.finish(hasher).1.into_bytes()) {
+        return Err(s3_error!(BadDigest, "The body does not match {name}"));
+    }
+    Ok(())
 }
 
 /// In Base64. That of the checksums of N parts ends with `-N`.
@@ -167,6 +227,21 @@ pub(super) use with_checksum;
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn checksums_are_verified_or_refused() {
+        let one =
+            |name, value| HeaderMap::from_iter([(HeaderName::from_static(name), HeaderValue::from_static(value))]);
+        for headers in [
+            one("x-amz-checksum-crc32", "NSRBwg=="),
+            one("x-amz-checksum-sha1", "qZk+NkcGgWq6PiVxeFDCbJzQ2J0="),
+        ] {
+            verify(&headers, None, b"abc").unwrap();
+            assert!(verify(&headers, None, b"abd").is_err());
+        }
+        assert!(check_kinds(&one("x-amz-checksum-sha512", "AAAA")).is_err());
+        assert!(check_kinds(&one("x-amz-trailer", "x-amz-checksum-md5")).is_err());
+    }
 
     #[test]
     fn the_crcs_of_parts_give_that_of_the_whole() {

@@ -79,6 +79,9 @@ pub(super) struct Sealed {
     /// Tells the right key from a wrong one.
     check: String,
     runs: Vec<Run>,
+    /// Of the runs, since a wrong nonce gives wrong bytes.
+    #[serde(default)]
+    sum: Option<String>,
 }
 
 impl Sealed {
@@ -91,6 +94,7 @@ impl Sealed {
             check: hex::encode(key.derive("check", &salt)),
             salt,
             runs: Vec::new(),
+            sum: None,
         })
     }
 
@@ -105,7 +109,15 @@ impl Sealed {
                 _ => runs.push(Run(1, size, nonce)),
             }
         }
-        Self { runs, ..self.clone() }
+        Self {
+            sum: Some(sum(&runs)),
+            runs,
+            ..self.clone()
+        }
+    }
+
+    pub(super) fn is_whole(&self) -> bool {
+        self.sum.as_ref().is_none_or(|it| *it == sum(&self.runs))
     }
 
     /// Whether the runs are few and long. Mounts can store any, and tiny parts are slow to decrypt.
@@ -207,6 +219,10 @@ impl Cipher {
     pub(super) fn etag(&self, md5: &[u8]) -> String {
         hex::encode(&hmac::sign(&self.etag, md5).as_ref()[..16])
     }
+}
+
+fn sum(runs: &[Run]) -> String {
+    hex::encode(&Md5::digest(serde_json::to_vec(runs).unwrap_or_default())[..4])
 }
 
 #[cfg(test)]

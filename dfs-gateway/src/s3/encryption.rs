@@ -11,6 +11,7 @@ use s3s::{S3Result, s3_error};
 use tokio::time::Instant;
 
 use super::bucket::{Bucket, Object};
+use super::content;
 use super::customer::{Cipher, CustomerKey, OWN, Sealed};
 use super::error::custom;
 use super::record::{Encryption, may_read};
@@ -75,17 +76,24 @@ impl CipherContext {
         Ok(this)
     }
 
-    /// Of an object whose content or attributes are read. Fails without the right key.
-    pub(super) fn read(object: &Object, headers: &HeaderMap, start: &str) -> S3Result<(Self, Option<Cipher>)> {
+    /// Of an object whose content or attributes are read. Fails without the right key. If a mount has
+    /// changed the content, the object loses what described it.
+    pub(super) async fn read(
+        bucket: &Bucket,
+        object: &mut Object,
+        headers: &HeaderMap,
+        start: &str,
+    ) -> S3Result<(Self, Option<Cipher>)> {
+        object.record.check()?;
         if start == OWN && headers.contains_key(KIND) {
             return Err(s3_error!(InvalidArgument, "{KIND} is only for writes"));
         }
         let this = Self::stored(object.record.encryption.as_ref(), headers, start)?;
         let cipher = this.cipher()?;
-        if this
+        let is_broken = this
             .sealed()
-            .is_some_and(|sealed| sealed.size() != object.size() || !sealed.is_bounded())
-        {
+            .is_some_and(|sealed| sealed.size() != object.size() || !sealed.is_bounded() || !sealed.is_whole());
+        if is_broken || !content::reconcile(bucket, object, this.cipher()?).await? && cipher.is_some() {
             return Err(s3_error!(
                 InvalidObjectState,
                 "The object is encrypted with a customer's key, and a mount has changed its file"

@@ -6,13 +6,13 @@ use hyper::{HeaderMap, StatusCode};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
 /// An error for which `s3s` has no code.
-pub(super) fn custom(code: &'static str, status: StatusCode, message: impl Into<String>) -> S3Error {
+pub(crate) fn custom(code: &'static str, status: StatusCode, message: impl Into<String>) -> S3Error {
     let mut error = S3Error::with_message(S3ErrorCode::Custom(code.into()), message.into());
     error.set_status_code(status);
     error
 }
 
-pub(super) fn slow_down(seconds: u64) -> S3Error {
+pub(crate) fn slow_down(seconds: u64) -> S3Error {
     let mut error = s3_error!(SlowDown, "Please reduce your request rate.");
     error.set_headers(HeaderMap::from_iter([(RETRY_AFTER, HeaderValue::from(seconds))]));
     error
@@ -77,7 +77,7 @@ pub(super) fn of_cluster(error: Error) -> S3Error {
     S3Error::with_message(code, detail)
 }
 
-pub(super) trait OrS3<T> {
+pub(crate) trait OrS3<T> {
     fn or_s3(self) -> S3Result<T>;
 
     /// `None` if it is gone.
@@ -99,4 +99,8 @@ impl<T> OrS3<T> for Result<T, Error> {
 
 pub(super) fn not_set(code: &'static str) -> S3Error {
     custom(code, StatusCode::NOT_FOUND, "The bucket has none")
+}
+
+pub(crate) fn needs_finalize() -> S3Error {
+    s3_error!(NotImplemented, "This needs an upgraded cluster: dfs upgrade finalize")
 }

@@ -82,7 +82,13 @@ struct Walk<'a> {
 impl Walk<'_> {
     async fn enter(&mut self, path: String, inode: InodeId) -> Result<()> {
         let (client, store, query) = (self.bucket.client(), &self.bucket.store, self.query);
-        let attributes = client.attributes(inode).await?;
+        let mut attributes = client.attributes(inode).await?;
+        if self.levels.is_empty() || !may_read(&attributes) {
+            attributes = self
+                .bucket
+                .confirmed(attributes, NamespaceRead::GetAttributes { inode })
+                .await?;
+        }
         if attributes.kind != FileKind::Directory {
             return Ok(());
         }

@@ -1,51 +1,51 @@
 //! The operations of S3. `s3s` answers all others with `NotImplemented`.
 
-mod access;
+pub(crate) mod access;
 mod acl;
 mod bucket;
 mod buckets;
-mod checksum;
+pub(crate) mod checksum;
+mod content;
 mod customer;
+mod deletes;
 mod encryption;
-mod error;
+pub(crate) mod error;
 mod key;
+pub(crate) mod lifecycle;
 mod listing;
 mod lists;
 mod names;
+mod policy;
+mod protection;
+mod publish;
 mod reads;
 mod record;
 mod settings;
+mod sharing;
+mod source;
 mod tags;
-mod transfer;
+pub(crate) mod transfer;
 mod uploads;
 mod writes;
 
 use std::io;
-use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use lru::LruCache;
-use parking_lot::Mutex;
 use s3s::config::{S3Config, StaticConfigProvider};
 use s3s::host::SingleDomain;
 use s3s::service::{S3Service, S3ServiceBuilder};
 use s3s::{S3, S3Request, S3Response, S3Result, dto, s3_error};
 
-use self::access::Authenticator;
-pub(crate) use self::access::Bearer;
-pub(crate) use self::bucket::Settings;
-use self::bucket::{Bucket, Store};
+use self::bucket::Bucket;
+use self::settings::{CORS, PUBLIC_ACCESS_BLOCK, TAGS};
+
+pub(crate) use self::bucket::{Settings, Store};
 pub(crate) use self::customer::{OF_SOURCE, OWN};
 pub(crate) use self::settings::cors_rules;
-use self::settings::{CORS, PUBLIC_ACCESS_BLOCK, TAGS};
-pub(crate) use self::transfer::TOO_SLOW;
-use crate::edge::Edge;
 
 /// The longest is the list of 10,000 parts with their checksums.
 const XML_MAX_BYTES: usize = 4 << 20;
-
-const DEFAULTS_MAX: NonZeroUsize = NonZeroUsize::new(4_096).unwrap();
 
 type Answer<T> = S3Result<S3Response<T>>;
 
@@ -55,19 +55,15 @@ pub(crate) struct BareETag;
 
 struct Operations(Arc<Store>);
 
-pub(crate) fn service(edge: &Arc<Edge>, settings: Settings, domain: Option<&str>) -> io::Result<S3Service> {
-    let store = Store {
-        settings,
-        records: record::Records::new(),
-        defaults: Mutex::new(LruCache::new(DEFAULTS_MAX)),
-        directories: names::Directories::new(),
-    };
-    let (mut builder, mut config) = (S3ServiceBuilder::new(Operations(Arc::new(store))), S3Config::default());
+pub(crate) fn service(store: &Arc<Store>, domain: Option<&str>) -> io::Result<S3Service> {
+    let (mut builder, mut config) = (
+        S3ServiceBuilder::new(Operations(Arc::clone(store))),
+        S3Config::default(),
+    );
     config.xml_max_body_size = XML_MAX_BYTES;
     (config.post_object_max_file_size, config.form_max_fields_size) = (0, 0);
     builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
-    builder.set_auth(Authenticator(Arc::clone(edge)));
-    builder.set_access(Authenticator(Arc::clone(edge)));
+
     if let Some(domain) = domain {
         builder.set_host(
             SingleDomain::new(domain).map_err(|error| io::Error::other(format!("domain {domain:?}: {error}")))?,
@@ -96,7 +92,12 @@ impl S3 for Operations {
     }
 
     async fn create_bucket(&self, request: S3Request<dto::CreateBucketInput>) -> Answer<dto::CreateBucketOutput> {
-        buckets::create(&Bucket::root(&self.0, &request)?, &request.input).await?;
+        buckets::create(
+            &Bucket::root(&self.0, &request)?,
+            &request.input,
+            acl::Canned::of_request(&request.headers)?,
+        )
+        .await?;
         Ok(S3Response::new(dto::CreateBucketOutput {
             location: Some(format!("/{}", request.input.bucket)),
         }))
@@ -121,6 +122,9 @@ impl S3 for Operations {
         request: S3Request<dto::GetBucketLocationInput>,
     ) -> Answer<dto::GetBucketLocationOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
+        if bucket.visitor.identity.is_anonymous() && !sharing::is_public(&bucket).await? {
+            return Err(s3_error!(AccessDenied));
+        }
         let region = Some(bucket.store.settings.region.clone()).filter(|it| it != "us-east-1");
         Ok(S3Response::new(dto::GetBucketLocationOutput {
             location_constraint: region.map(Into::into),
@@ -138,16 +142,15 @@ impl S3 for Operations {
 
     async fn get_bucket_acl(&self, request: S3Request<dto::GetBucketAclInput>) -> Answer<dto::GetBucketAclOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        Ok(S3Response::new(acl::of_owner(
-            &bucket,
-            buckets::readable(&bucket).await?.uid,
-        )))
+        acl::get(&bucket, &buckets::readable(&bucket).await?)
+            .await
+            .map(S3Response::new)
     }
 
     async fn get_object_acl(&self, request: S3Request<dto::GetObjectAclInput>) -> Answer<dto::GetObjectAclOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
         let dto::GetBucketAclOutput { grants, owner } =
-            acl::of_owner(&bucket, bucket.object(&request.input.key).await?.1.attributes.uid);
+            acl::get(&bucket, &bucket.object(&request.input.key).await?.1.attributes).await?;
         Ok(S3Response::new(dto::GetObjectAclOutput {
             grants,
             owner,
@@ -161,7 +164,26 @@ impl S3 for Operations {
     ) -> Answer<dto::GetBucketPolicyOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
         buckets::readable(&bucket).await?;
-        Err(error::not_set("NoSuchBucketPolicy"))
+        let policy = Some(sharing::policy(&bucket, &request.input.bucket).await?);
+        Ok(S3Response::new(dto::GetBucketPolicyOutput { policy }))
+    }
+
+    async fn put_bucket_policy(
+        &self,
+        request: S3Request<dto::PutBucketPolicyInput>,
+    ) -> Answer<dto::PutBucketPolicyOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        sharing::set_policy(&bucket, &request.input.bucket, Some(&request.input.policy)).await?;
+        Ok(S3Response::new(dto::PutBucketPolicyOutput::default()))
+    }
+
+    async fn delete_bucket_policy(
+        &self,
+        request: S3Request<dto::DeleteBucketPolicyInput>,
+    ) -> Answer<dto::DeleteBucketPolicyOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        sharing::set_policy(&bucket, &request.input.bucket, None).await?;
+        Ok(S3Response::new(dto::DeleteBucketPolicyOutput::default()))
     }
 
     async fn get_bucket_lifecycle_configuration(
@@ -170,7 +192,32 @@ impl S3 for Operations {
     ) -> Answer<dto::GetBucketLifecycleConfigurationOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
         buckets::readable(&bucket).await?;
-        Err(error::not_set("NoSuchLifecycleConfiguration"))
+        Ok(S3Response::new(dto::GetBucketLifecycleConfigurationOutput {
+            rules: Some(lifecycle::get(&bucket).await?),
+            transition_default_minimum_object_size: None,
+        }))
+    }
+
+    async fn put_bucket_lifecycle_configuration(
+        &self,
+        request: S3Request<dto::PutBucketLifecycleConfigurationInput>,
+    ) -> Answer<dto::PutBucketLifecycleConfigurationOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        let rules = request
+            .input
+            .lifecycle_configuration
+            .ok_or_else(|| s3_error!(MalformedXML))?;
+        lifecycle::set(&bucket, Some(rules)).await?;
+        Ok(S3Response::new(dto::PutBucketLifecycleConfigurationOutput::default()))
+    }
+
+    async fn delete_bucket_lifecycle(
+        &self,
+        request: S3Request<dto::DeleteBucketLifecycleInput>,
+    ) -> Answer<dto::DeleteBucketLifecycleOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        lifecycle::set(&bucket, None).await?;
+        Ok(S3Response::new(dto::DeleteBucketLifecycleOutput::default()))
     }
 
     async fn get_object_lock_configuration(
@@ -184,27 +231,18 @@ impl S3 for Operations {
 
     async fn put_bucket_acl(&self, request: S3Request<dto::PutBucketAclInput>) -> Answer<dto::PutBucketAclOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        let found = buckets::readable(&bucket).await?;
-        let canned = request.input.acl.as_ref().map(dto::BucketCannedACL::as_str);
-        acl::set(
-            &bucket,
-            (&[], &found),
-            canned,
-            request.input.access_control_policy.as_ref(),
-        )
-        .await?;
+        acl::set_of_bucket(&bucket, &request.headers, request.input.access_control_policy.as_ref()).await?;
         Ok(S3Response::new(dto::PutBucketAclOutput::default()))
     }
 
     async fn put_object_acl(&self, request: S3Request<dto::PutObjectAclInput>) -> Answer<dto::PutObjectAclOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        let (key, object) = bucket.object(&request.input.key).await?;
+
         reads::check_version(request.input.version_id.as_deref())?;
-        let canned = request.input.acl.as_ref().map(dto::ObjectCannedACL::as_str);
-        acl::set(
+        acl::set_of_object(
             &bucket,
-            (&key.names, &object.attributes),
-            canned,
+            &request.input.key,
+            &request.headers,
             request.input.access_control_policy.as_ref(),
         )
         .await?;
@@ -227,22 +265,18 @@ impl S3 for Operations {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
         buckets::readable(&bucket).await?;
         Ok(S3Response::new(dto::GetBucketPolicyStatusOutput {
-            policy_status: Some(dto::PolicyStatus { is_public: Some(false) }),
+            policy_status: Some(dto::PolicyStatus {
+                is_public: Some(sharing::is_public(&bucket).await?),
+            }),
         }))
     }
 
-    /// Nothing is ever public, so each of these settings holds.
     async fn put_public_access_block(
         &self,
         request: S3Request<dto::PutPublicAccessBlockInput>,
     ) -> Answer<dto::PutPublicAccessBlockOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        settings::set(
-            &bucket,
-            PUBLIC_ACCESS_BLOCK,
-            Some(request.input.public_access_block_configuration),
-        )
-        .await?;
+        sharing::set_block(&bucket, Some(request.input.public_access_block_configuration)).await?;
         Ok(S3Response::new(dto::PutPublicAccessBlockOutput::default()))
     }
 
@@ -264,7 +298,7 @@ impl S3 for Operations {
         request: S3Request<dto::DeletePublicAccessBlockInput>,
     ) -> Answer<dto::DeletePublicAccessBlockOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        settings::set(&bucket, PUBLIC_ACCESS_BLOCK, None::<()>).await?;
+        sharing::set_block(&bucket, None).await?;
         Ok(S3Response::new(dto::DeletePublicAccessBlockOutput::default()))
     }
 
@@ -397,14 +431,16 @@ impl S3 for Operations {
         Ok(response)
     }
 
-    async fn put_object(&self, request: S3Request<dto::PutObjectInput>) -> Answer<dto::PutObjectOutput> {
+    async fn put_object(&self, mut request: S3Request<dto::PutObjectInput>) -> Answer<dto::PutObjectOutput> {
+        access::restore_headers(&mut request);
         let bucket = self.bucket(&request, &request.input.bucket).await?;
         writes::put(&bucket, request).await
     }
 
-    async fn copy_object(&self, request: S3Request<dto::CopyObjectInput>) -> Answer<dto::CopyObjectOutput> {
+    async fn copy_object(&self, mut request: S3Request<dto::CopyObjectInput>) -> Answer<dto::CopyObjectOutput> {
+        access::restore_headers(&mut request);
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        writes::copy(&bucket, &request).await
+        Box::pin(writes::copy(&bucket, &request)).await
     }
 
     async fn delete_object(&self, request: S3Request<dto::DeleteObjectInput>) -> Answer<dto::DeleteObjectOutput> {
@@ -417,13 +453,17 @@ impl S3 for Operations {
             size: input.if_match_size,
             version_id: input.version_id,
         };
-        writes::remove(&bucket, &which).await?;
+        deletes::remove(&bucket, &which).await?;
         Ok(S3Response::new(dto::DeleteObjectOutput::default()))
     }
 
     async fn delete_objects(&self, request: S3Request<dto::DeleteObjectsInput>) -> Answer<dto::DeleteObjectsOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        writes::remove_all(&bucket, request.input.delete)
+        let limits = request
+            .extensions
+            .get::<access::Admission>()
+            .and_then(|it| it.limits.as_deref());
+        deletes::remove_all(&bucket, (&request.input.bucket, limits), request.input.delete)
             .await
             .map(S3Response::new)
     }
@@ -465,8 +505,9 @@ impl S3 for Operations {
 
     async fn create_multipart_upload(
         &self,
-        request: S3Request<dto::CreateMultipartUploadInput>,
+        mut request: S3Request<dto::CreateMultipartUploadInput>,
     ) -> Answer<dto::CreateMultipartUploadOutput> {
+        access::restore_headers(&mut request);
         let bucket = self.bucket(&request, &request.input.bucket).await?;
         uploads::create(&bucket, &request).await
     }
@@ -481,7 +522,7 @@ impl S3 for Operations {
         request: S3Request<dto::UploadPartCopyInput>,
     ) -> Answer<dto::UploadPartCopyOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        uploads::copy_part(&bucket, &request).await
+        Box::pin(uploads::copy_part(&bucket, &request)).await
     }
 
     async fn list_parts(&self, request: S3Request<dto::ListPartsInput>) -> Answer<dto::ListPartsOutput> {

@@ -176,14 +176,8 @@ macro_rules! respond {
             ..$output::default()
         });
         response.status = part.as_ref().map(|_| StatusCode::PARTIAL_CONTENT);
-        let overrides = [
-            ("cache-control", &input.response_cache_control),
-            ("content-disposition", &input.response_content_disposition),
-            ("content-encoding", &input.response_content_encoding),
-            ("content-language", &input.response_content_language),
-            ("content-type", &input.response_content_type),
-        ];
-        response.headers = headers(object, &overrides, input.response_expires.as_ref());
+
+        response.headers = headers(object);
         response.headers.extend($keyed.headers());
         if input.checksum_mode.is_some() && input.range.is_none() {
             response.headers.extend(checksum_headers(object, input.part_number));
@@ -192,26 +186,22 @@ macro_rules! respond {
     }};
 }
 
-fn headers(object: &Object, overrides: &[(&'static str, &Option<String>)], expires: Option<&Timestamp>) -> HeaderMap {
+fn headers(object: &Object) -> HeaderMap {
     let mut headers = object.record.response_headers();
     headers
         .entry(CONTENT_TYPE)
         .or_insert(HeaderValue::from_static("binary/octet-stream"));
-    let texts = overrides
-        .iter()
-        .map(|&(name, value)| (name, value.as_deref().and_then(|it| HeaderValue::from_str(it).ok())));
+
     let tags = Some(object.record.tags.len())
         .filter(|&count| count > 0)
         .map(HeaderValue::from);
-    for (name, value) in texts.chain([("expires", expires.and_then(http_date)), ("x-amz-tagging-count", tags)]) {
-        value.and_then(|value| headers.insert(HeaderName::from_static(name), value));
-    }
+    headers.extend(tags.map(|count| (HeaderName::from_static("x-amz-tagging-count"), count)));
     headers
 }
 
 pub(super) async fn get(bucket: &Bucket, request: &S3Request<GetObjectInput>) -> S3Result<S3Response<GetObjectOutput>> {
-    let (object, source) = bucket.source(&request.input.key).await?;
-    let (keyed, cipher) = CipherContext::read(&object, &request.headers, OWN)?;
+    let (mut object, source) = bucket.source(&request.input.key).await?;
+    let (keyed, cipher) = CipherContext::read(bucket, &mut object, &request.headers, OWN).await?;
     let (mut response, range) = respond!(&request.input, &object, keyed, GetObjectOutput);
     if let Some(mut source) = source {
         source.cipher = cipher;
@@ -224,8 +214,8 @@ pub(super) async fn head(
     bucket: &Bucket,
     request: &S3Request<HeadObjectInput>,
 ) -> S3Result<S3Response<HeadObjectOutput>> {
-    let (_, object) = bucket.object(&request.input.key).await?;
-    let (keyed, _) = CipherContext::read(&object, &request.headers, OWN)?;
+    let (_, mut object) = bucket.object(&request.input.key).await?;
+    let (keyed, _) = CipherContext::read(bucket, &mut object, &request.headers, OWN).await?;
     Ok(respond!(&request.input, &object, keyed, HeadObjectOutput).0)
 }
 
@@ -236,8 +226,8 @@ pub(super) async fn attributes(
     use s3s::dto::Checksum as Sums;
     let input = &request.input;
     check_version(input.version_id.as_deref())?;
-    let (_, object) = bucket.object(&input.key).await?;
-    CipherContext::read(&object, &request.headers, OWN)?;
+    let (_, mut object) = bucket.object(&input.key).await?;
+    CipherContext::read(bucket, &mut object, &request.headers, OWN).await?;
     let wants = |name: &str| {
         input
             .object_attributes

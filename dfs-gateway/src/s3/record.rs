@@ -32,6 +32,8 @@ const STORED_HEADERS: [&str; 6] = [
     "content-type",
     "expires",
 ];
+/// Only the description of a customer's key has this.
+const RUNS: &[u8] = b"\"runs\":[";
 const HEADERS_MAX_BYTES: usize = 8 << 10;
 const CACHED_MAX: NonZeroUsize = NonZeroUsize::new(131_072).unwrap();
 const CACHED_MAX_BYTES: usize = 512;
@@ -92,23 +94,36 @@ pub(super) struct Record {
     pub(super) tags: BTreeMap<String, String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) encryption: Option<Encryption>,
+    /// The size of the content, and the time of its upload in seconds. They tell a copy of the file,
+    /// which has another stamp, from other content.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) written: Option<(u64, i64)>,
+    /// The attribute cannot be read, so nobody knows whether the file is under a customer's key.
+    #[serde(skip)]
+    pub(super) is_damaged: bool,
 }
 
 impl Record {
-    /// A mistake in another field must not lose the salt of a customer's key.
-    fn parse(bytes: &[u8]) -> Option<Self> {
-        #[derive(Deserialize)]
-        struct Least {
-            encryption: Encryption,
+    fn parse(bytes: &[u8]) -> Self {
+        // Unknown fields are skipped, and so would be one with a damaged name.
+        let has_runs = || bytes.windows(RUNS.len()).any(|it| it == RUNS);
+        let parsed = serde_json::from_slice::<Self>(bytes)
+            .ok()
+            .filter(|it| it.encryption.is_some() || !has_runs());
+        parsed.unwrap_or_else(|| Self {
+            is_damaged: true,
+            ..Self::default()
+        })
+    }
+
+    pub(super) fn check(&self) -> S3Result<()> {
+        if self.is_damaged {
+            return Err(s3_error!(
+                InvalidObjectState,
+                "The attribute user.s3 of its file is damaged"
+            ));
         }
-        let least = || {
-            let Least { encryption } = serde_json::from_slice(bytes).ok()?;
-            Some(Self {
-                encryption: Some(encryption),
-                ..Self::default()
-            })
-        };
-        serde_json::from_slice(bytes).ok().or_else(least)
+        Ok(())
     }
 
     /// With the headers and tags of a request.
@@ -236,12 +251,12 @@ impl Records {
         .into_iter();
         let mut learn = |attributes: &Attributes| {
             let bytes = match answers.next().ok_or(ErrorCode::BadMessage)? {
-                Ok(NamespaceAnswer::Xattr(bytes)) => bytes,
+                Ok(NamespaceAnswer::Xattr(bytes)) => Some(bytes),
                 Err(error) if error.code != ErrorCode::NoAttribute => return Err(error),
-                _ => Vec::new(),
+                _ => None,
             };
-            let found = Record::parse(&bytes).map(Arc::new);
-            if bytes.len() <= CACHED_MAX_BYTES {
+            let found = bytes.as_deref().map(Record::parse).map(Arc::new);
+            if bytes.is_none_or(|it| it.len() <= CACHED_MAX_BYTES) {
                 self.0.lock().put(key(attributes), found.clone());
             }
             Ok(found)
@@ -256,8 +271,14 @@ impl Records {
     pub(super) async fn of_one(&self, client: &Client, attributes: &Attributes) -> Result<OptionalRecord> {
         if !may_read(attributes) {
             // The group refuses that, and records the refusal.
-            client.get_xattr(attributes.inode, RECORD).await?;
-            return Err(ErrorCode::AccessDenied.into());
+            let read = NamespaceRead::GetXattr {
+                inode: attributes.inode,
+                name: RECORD.to_vec(),
+            };
+            let refusal = client.read_uncached(&[read]).await?.pop().and_then(Result::err);
+            return Err(refusal
+                .filter(|it| it.code != ErrorCode::NoAttribute)
+                .unwrap_or(ErrorCode::AccessDenied.into()));
         }
         self.of(client, &[attributes]).await?.pop().unwrap_or(Ok(None))
     }

@@ -14,6 +14,7 @@ pub(super) const CORS: &[u8] = b"user.s3.cors";
 pub(super) const TAGS: &[u8] = b"user.s3.tags";
 pub(super) const ENCRYPTION: &[u8] = b"user.s3.encryption";
 pub(super) const PUBLIC_ACCESS_BLOCK: &[u8] = b"user.s3.public-access-block";
+pub(super) const POLICY: &[u8] = b"user.s3.policy";
 const CORS_RULES_MAX: usize = 100;
 
 pub(super) async fn setting<T: DeserializeOwned>(client: &Client, bucket: InodeId, name: &[u8]) -> S3Result<Option<T>> {

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use hyper::HeaderMap;
-use percent_encoding::percent_decode;
+use hyper::header::HeaderValue;
 use s3s::dto::Tag;
 use s3s::{S3Result, s3_error};
+
+use super::key::is_printable;
 
 pub(super) const OF_OBJECT_MAX: usize = 10;
 pub(super) const OF_BUCKET_MAX: usize = 50;
@@ -15,6 +17,15 @@ pub(super) type Tags = BTreeMap<String, String>;
 fn checked(pairs: impl Iterator<Item = (String, String)>, limit: usize) -> S3Result<Tags> {
     let mut tags = Tags::new();
     for (key, value) in pairs {
+        if ![&key, &value]
+            .iter()
+            .all(|it| it.split(['\t', '\n', '\r']).all(is_printable))
+        {
+            return Err(s3_error!(
+                InvalidTag,
+                "A tag may not have characters that XML cannot carry"
+            ));
+        }
         let fits = (1..=128).contains(&key.chars().count()) && value.chars().count() <= 256;
         if !fits || tags.insert(key, value).is_some() || tags.len() > limit {
             return Err(s3_error!(
@@ -37,15 +48,9 @@ pub(super) fn of_set(set: Vec<Tag>, limit: usize) -> S3Result<Tags> {
 pub(super) fn of_header(headers: &HeaderMap) -> S3Result<Tags> {
     let text = headers
         .get("x-amz-tagging")
-        .and_then(|it| it.to_str().ok())
-        .unwrap_or_default()
-        .replace('+', " ");
-    let decode = |text: &str| percent_decode(text.as_bytes()).decode_utf8_lossy().into_owned();
-    let pairs = text
-        .split('&')
-        .filter(|pair| !pair.is_empty())
-        .map(|pair| pair.split_once('=').unwrap_or((pair, "")));
-    checked(pairs.map(|(key, value)| (decode(key), decode(value))), OF_OBJECT_MAX)
+        .map(HeaderValue::as_bytes)
+        .unwrap_or_default();
+    checked(form_urlencoded::parse(text).into_owned(), OF_OBJECT_MAX)
 }
 
 pub(super) fn to_set(tags: &Tags) -> Vec<Tag> {

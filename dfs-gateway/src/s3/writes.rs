@@ -1,32 +1,33 @@
-//! Writes, copies and removes objects.
+//! Writes and copies objects.
 
 use std::time::SystemTime;
 
 use dfs_client::staged::Staged;
 use dfs_common::ErrorCode;
-use dfs_common::wire::namespace::{FileKind, SetAttributes, SetTime};
-use dfs_common::wire::transaction::{Action, Content, Guard};
-use futures_util::{StreamExt, stream};
+use dfs_common::grants::GRANTS_ATTRIBUTE;
+use dfs_common::wire::namespace::{SetAttributes, SetTime};
+use dfs_common::wire::transaction::{Action, Content};
 use hyper::HeaderMap;
 use s3s::dto::{
-    self, CopyObjectInput, CopyObjectOutput, CopyObjectResult, CopySource, Delete, DeleteObjectsOutput, DeletedObject,
-    ETag, ETagCondition, ObjectIdentifier, PutObjectInput, PutObjectOutput,
+    CopyObjectInput, CopyObjectOutput, CopyObjectResult, CopySource, ETag, ETagCondition, PutObjectInput,
+    PutObjectOutput,
 };
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
-use super::bucket::{ATTEMPTS, Bucket, Object, Publication, prune, set_xattr, step};
+use super::acl::{self, Exposure};
+use super::bucket::{ATTEMPTS, Bucket, Object, set_xattr, step};
 use super::checksum::Algorithm;
 use super::customer::{Cipher, OF_SOURCE};
 use super::encryption::CipherContext;
 use super::error::{OrS3, keeps_changing};
-use super::key::{Key, SNAPSHOTS};
+use super::key::Key;
+use super::protection::Protection;
+use super::publish::Publication;
 use super::reads::{Conditions, check_version};
-use super::record::{self, Digests, Encryption, IMPLICIT, RECORD, Record, made_up_etag, stamp_of, time};
+use super::record::{self, Digests, Encryption, Record, made_up_etag, stamp_of};
+use super::source::Source;
 use super::tags::Tags;
-use super::transfer::{CALLER, Digester, Source, Upload};
-
-const REMOVED_MAX: usize = 1_000;
-const REMOVED_TOGETHER: usize = 32;
+use super::transfer::{CALLER, Digester, Upload};
 
 /// A publication without conditions. `None`: of a directory.
 pub(super) fn of_staged(staged: Option<&Staged>, record: Record) -> Publication<'_> {
@@ -37,6 +38,7 @@ pub(super) fn of_staged(staged: Option<&Staged>, record: Record) -> Publication<
             ..record
         },
         staged,
+        exposure: Exposure::Usual,
         if_match: None,
         if_none_match: None,
         guard: None,
@@ -62,11 +64,16 @@ pub(super) async fn put(
     let key = Key::parse(&request.input.key)?;
     let mut record = Record::of_request(&request.headers)?;
     let upload = Upload::new(&request, body)?;
+    let exposure = Exposure::of_request(bucket, &key, &request.headers).await?;
+    // A form does not state its length.
     let keyed = CipherContext::wanted(bucket, &request.headers)
         .await?
-        .of_parts([(upload.length, 0)]);
+        .of_parts([(super::transfer::BODY_MAX_BYTES, 0)]);
     let mut staged = stage(bucket, &key, upload.length).await?;
-    let digests = upload.receive(staged.as_mut(), None, keyed.cipher()?).await?;
+    let digests = upload
+        .receive(&bucket.visitor, staged.as_mut(), None, keyed.cipher()?)
+        .await?;
+    let keyed = keyed.of_parts([(staged.as_ref().map_or(0, Staged::end), 0)]);
     let mut response = keyed.answer(PutObjectOutput {
         e_tag: Some(ETag::Strong(digests.etag.clone())),
 
@@ -77,6 +84,7 @@ pub(super) async fn put(
         .extend(digests.checksum.iter().flat_map(super::checksum::Checksum::headers));
     (record.digests, record.encryption) = (digests, keyed.encryption);
     let what = Publication {
+        exposure,
         if_match: request.input.if_match.as_ref(),
         if_none_match: request.input.if_none_match.as_ref(),
         ..of_staged(staged.as_ref(), record)
@@ -85,11 +93,12 @@ pub(super) async fn put(
     Ok(response)
 }
 
+/// With the exposure that a copy at `target` may have.
 pub(super) async fn open_source(
-    bucket: &Bucket,
+    (bucket, target): (&Bucket, &Key),
     (source, headers): (&CopySource, &HeaderMap),
     conditions: &Conditions<'_>,
-) -> S3Result<(Object, Option<Source>)> {
+) -> S3Result<(Object, Option<Source>, Exposure)> {
     let CopySource::Bucket {
         bucket: name,
         key,
@@ -99,13 +108,15 @@ pub(super) async fn open_source(
         return Err(s3_error!(NotImplemented, "Access points are not supported"));
     };
     check_version(version_id.as_deref())?;
-    let (object, mut source) = bucket.open(name).await?.source(key).await?;
-    let (_, cipher) = CipherContext::read(&object, headers, OF_SOURCE)?;
+    let from = bucket.open(name).await?;
+    let (mut object, mut source) = from.source(key).await?;
+    let (_, cipher) = CipherContext::read(&from, &mut object, headers, OF_SOURCE).await?;
     if let Some(source) = &mut source {
         source.cipher = cipher;
     }
     conditions.check(&object).map_err(|_| s3_error!(PreconditionFailed))?;
-    Ok((object, source))
+    let exposure = acl::of_copy((&from, &Key::parse(key)?, &object), (bucket, target)).await?;
+    Ok((object, source, exposure))
 }
 
 fn condition(headers: &HeaderMap, name: &str) -> S3Result<Option<ETagCondition>> {
@@ -187,7 +198,9 @@ pub(super) async fn copy(
         condition(&request.headers, "if-match")?,
         condition(&request.headers, "if-none-match")?,
     );
-    let (object, source) = open_source(bucket, (&input.copy_source, &request.headers), &conditions).await?;
+    let stated = Exposure::of_request(bucket, &key, &request.headers).await?;
+    let (object, source, inherited) =
+        open_source((bucket, &key), (&input.copy_source, &request.headers), &conditions).await?;
     let keyed = CipherContext::wanted(bucket, &request.headers)
         .await?
         .of_parts([(object.size(), 0)]);
@@ -204,17 +217,7 @@ pub(super) async fn copy(
             "A copy of an object to itself must replace its metadata or its encryption"
         ));
     } else if is_own && !has_cipher && if_match.is_none() && if_none_match.is_none() {
-        let touch = Action::SetAttributes(SetAttributes {
-            mtime: Some(SetTime::Now),
-            ..SetAttributes::default()
-        });
-        bucket
-            .commit(
-                vec![object.unchanged()],
-                vec![step(&key.names, record.store()), step(&key.names, touch)],
-            )
-            .await
-            .or_s3()?;
+        describe_again(bucket, (&key, &object), record, stated).await?;
         object.etag()
     } else {
         let mut staged = stage(bucket, &key, object.size()).await?;
@@ -228,6 +231,7 @@ pub(super) async fn copy(
         let what = Publication {
             if_match: if_match.as_ref(),
             if_none_match: if_none_match.as_ref(),
+            exposure: if stated == Exposure::Usual { inherited } else { stated },
             guard: is_own.then(|| object.unchanged()),
             ..of_staged(staged.as_ref(), record)
         };
@@ -248,105 +252,10 @@ pub(super) async fn copy(
     }))
 }
 
-fn is_meant(object: &Object, which: &ObjectIdentifier) -> bool {
-    which
-        .e_tag
-        .as_ref()
-        .is_none_or(|etag| etag.value() == "*" || etag.weak_cmp(&object.etag()))
-        && which.size.is_none_or(|size| size == object.size().cast_signed())
-        && which
-            .last_modified_time
-            .as_ref()
-            .is_none_or(|at| *at == time(object.attributes.mtime))
-}
-
-/// Succeeds if there is no such object. Directories that existed only for it go too.
-pub(super) async fn remove(bucket: &Bucket, which: &ObjectIdentifier) -> S3Result<()> {
-    check_version(which.version_id.as_deref())?;
-    let Ok(key) = Key::parse(&which.key) else { return Ok(()) };
-    if which.key.starts_with(SNAPSHOTS)
-        && bucket
-            .find(&key)
-            .await?
-            .is_some_and(|it| it.attributes.inode.snapshot() != bucket.inode.snapshot())
-    {
-        return Err(s3_error!(AccessDenied, "A snapshot is read-only"));
-    }
-    let is_conditional = which.e_tag.is_some() || which.size.is_some() || which.last_modified_time.is_some();
-    for _ in 0..ATTEMPTS {
-        let (mut guards, mut steps) = (Vec::new(), Vec::new());
-        if is_conditional {
-            match bucket.find(&key).await? {
-                Some(object) if is_meant(&object, which) => guards.push(object.unchanged()),
-                Some(_) => return Err(s3_error!(PreconditionFailed)),
-                None => return Ok(()),
-            }
-        }
-        if !key.is_directory {
-            steps.push(step(&key.names, Action::RemoveIfThere));
-        } else if let Some(guard) = removable_directory(bucket, &key).await? {
-            guards.push(guard);
-            steps.push(set_xattr(&key.names, RECORD, None));
-            steps.push(set_xattr(&key.names, IMPLICIT, Some(Vec::new())));
-            steps.push(prune(&key.names));
-        }
-        steps.extend((1..key.names.len()).rev().map(|depth| prune(&key.names[..depth])));
-        match bucket.commit(guards, steps).await {
-            Err(error) if error.code == ErrorCode::ConditionFailed => {}
-            done => return done.if_there().map(drop),
-        }
-    }
-    Err(keeps_changing())
-}
-
-/// A directory of a mount is left as it is, unless it is empty.
-async fn removable_directory(bucket: &Bucket, key: &Key) -> S3Result<Option<Guard>> {
-    let Some(inode) = bucket.resolve(&key.names).await? else {
-        return Ok(None);
-    };
-    let Some(found) = bucket.stat(inode).await?.filter(|it| it.kind == FileKind::Directory) else {
-        return Ok(None);
-    };
-    let is_removable = found.length_bytes == 0 || bucket.find(key).await?.is_some();
-    Ok(is_removable.then(|| Guard::Unchanged((&found).into())))
-}
-
-pub(super) async fn remove_all(bucket: &Bucket, delete: Delete) -> S3Result<DeleteObjectsOutput> {
-    if delete.objects.len() > REMOVED_MAX {
-        return Err(s3_error!(MalformedXML, "One request may remove {REMOVED_MAX} objects"));
-    }
-    let removals: Vec<_> = delete.objects.iter().map(|which| remove(bucket, which)).collect();
-    let outcomes: Vec<_> = stream::iter(removals).buffered(REMOVED_TOGETHER).collect().await;
-    let (mut deleted, mut errors) = (Vec::new(), Vec::new());
-    for (which, outcome) in delete.objects.into_iter().zip(outcomes) {
-        let (key, version_id) = (Some(which.key), which.version_id);
-        match outcome {
-            Ok(()) if delete.quiet == Some(true) => {}
-            Ok(()) => deleted.push(DeletedObject {
-                key,
-                version_id,
-                ..DeletedObject::default()
-            }),
-            Err(error) => {
-                errors.push(dto::Error {
-                    code: Some(error.code().as_str().to_owned()),
-                    key,
-                    message: error.message().map(str::to_owned),
-                    version_id,
-                });
-            }
-        }
-    }
-    Ok(DeleteObjectsOutput {
-        deleted: Some(deleted),
-        errors: Some(errors),
-        ..DeleteObjectsOutput::default()
-    })
-}
-
 pub(super) async fn set_tags(bucket: &Bucket, key: &str, tags: Tags) -> S3Result<()> {
     for _ in 0..ATTEMPTS {
         let (key, object) = bucket.object(key).await?;
+        object.record.check()?;
         let record = Record {
             tags: tags.clone(),
             ..Record::clone(&object.record)
@@ -360,4 +269,32 @@ pub(super) async fn set_tags(bucket: &Bucket, key: &str, tags: Tags) -> S3Result
         }
     }
     Err(keeps_changing())
+}
+
+/// Gives an object a new record for its present content. Its own grants end, as with any copy.
+async fn describe_again(
+    bucket: &Bucket,
+    (key, object): (&Key, &Object),
+    record: Record,
+    exposure: Exposure,
+) -> S3Result<()> {
+    let record = Record {
+        stamp: stamp_of(&object.attributes),
+        digests: object.digests().cloned().unwrap_or_default(),
+        written: Some((object.size(), crate::edge::unix_seconds())),
+        ..record
+    };
+    let touch = Action::SetAttributes(SetAttributes {
+        mtime: Some(SetTime::Now),
+        ..SetAttributes::default()
+    });
+    let mut steps = vec![step(&key.names, record.store()), step(&key.names, touch)];
+    let grants = Protection::of(bucket, object.attributes.inode).await.or_s3()?.grants;
+    steps.extend(
+        grants
+            .opens()
+            .then(|| set_xattr(&key.names, GRANTS_ATTRIBUTE, grants.revoked().value())),
+    );
+    steps.extend(acl::plan(bucket, key, exposure).await?.steps);
+    bucket.commit(vec![object.unchanged()], steps).await.or_s3()
 }

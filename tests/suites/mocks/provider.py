@@ -2,13 +2,12 @@
 
 import base64
 import hashlib
-import json
 import subprocess
-import time
 from pathlib import Path
 from urllib.parse import parse_qsl, quote_plus
 
 from cluster import DFS, LOCAL, MOUNT, ask, dfs, mount, start, until, write
+from issuer import Issuer, encode
 from loopback import Mock
 
 # It has characters that the header must escape.
@@ -19,32 +18,14 @@ PENDING = 400, {"error": "authorization_pending"}
 challenges, answers = {}, {}
 
 
-def openssl(line, given=b""):
-    return subprocess.run(["openssl", *line.split()], input=given, capture_output=True, check=True).stdout
-
-
-def encode(raw):
-    return base64.urlsafe_b64encode(raw).decode().rstrip("=")
-
-
-def granted(subject, audience="dfs", is_signed=True):
-    claims = {"iss": mock.url, "aud": audience, "sub": subject, "exp": int(time.time()) + 3600}
-    text = ".".join(encode(json.dumps(it).encode()) for it in ({"alg": "RS256", "kid": "1"}, claims))
-    signature = openssl("dgst -sha256 -sign key.pem", text.encode() if is_signed else b"another text")
-    return 200, {"access_token": "unused", "token_type": "Bearer", "id_token": f"{text}.{encode(signature)}"}
+def granted(subject, **flaws):
+    return 200, {"access_token": "unused", "token_type": "Bearer", "id_token": issuer.token(subject, **flaws)}
 
 
 def provider(request):
     line, form = f"{request.command} {request.path}", dict(parse_qsl(request.body.decode()))
-    if line == "GET /.well-known/openid-configuration":
-        return 200, {
-            "issuer": mock.url,
-            "device_authorization_endpoint": f"{mock.url}/device",
-            "token_endpoint": f"{mock.url}/token",
-            "jwks_uri": f"{mock.url}/keys",
-        }
-    if line == "GET /keys":
-        return 200, {"keys": [{"kty": "RSA", "kid": "1", "n": encode(MODULUS), "e": "AQAB"}]}
+    if request.command == "GET":
+        return 200, issuer.pages[request.path]
     if request.headers["Authorization"] != BASIC:
         return 401, {"error": "invalid_client", "error_description": "client authentication failed"}
     if line == "POST /device":
@@ -76,11 +57,9 @@ def refused(login, why):
     assert not Path(login.args[-1], "cluster.toml").exists()
 
 
-# Three small primes are found sooner than two large ones.
-openssl("genrsa -primes 3 -out key.pem 2048")
-MODULUS = bytes.fromhex(openssl("rsa -in key.pem -noout -modulus").decode().split("=")[1])
 ADDRESS = ask("cert status")["address"]
 mock = Mock(provider)
+issuer = Issuer(mock.url)
 dfs("user add alice")
 dfs("user subject alice a-17")
 dfs(f"user provider {mock.url}")

@@ -6,13 +6,12 @@ use dfs_common::wire::namespace::{
 use dfs_common::{InodeId, Permissions, TrashId, ValidName};
 
 use super::refusal::{Lack, Refusal, Rule};
+use super::standing::STICKY;
 use super::view::View;
 use super::{Checker, SET_ID};
 use crate::acl::is_acl;
 use crate::obstacle::{OpError, OpResult};
 use crate::rows::{InodeRow, TrashRow};
-
-const STICKY: u32 = 0o1000;
 
 /// Permission bits of the group and of everybody else.
 const FOR_OTHERS: u32 = 0o077;
@@ -21,8 +20,8 @@ const WRITE: Permissions = Permissions::WRITE;
 
 impl<V: View> Checker<'_, V> {
     pub(crate) fn check_change(&self, op: &NamespaceOp) -> OpResult<()> {
-        self.reach_all(op)?;
-        self.check_reachable(op)
+        let verdict = self.reach_all(op).and_then(|()| self.check_reachable(op));
+        self.or_granted(verdict, &|| self.grants_change(op))
     }
 
     /// Checks a change of inodes that the user can reach.
@@ -131,7 +130,12 @@ impl<V: View> Checker<'_, V> {
                     return self.need_owner("change the list of", *inode, Permissions::SHARE);
                 }
                 if !name.starts_with(b"user.") {
-                    return Err(self.not_permitted(Rule::Attributes));
+                    let value = if let NamespaceOp::SetXattr { value, .. } = op {
+                        &value[..]
+                    } else {
+                        &[]
+                    };
+                    return self.may_set_trusted(*inode, name, value);
                 }
                 self.need("set attributes of", *inode, Some(|it| it.write), WRITE)
             }
@@ -162,29 +166,40 @@ impl<V: View> Checker<'_, V> {
 
     /// New content for a file needs what a write to it needs. The directory must let the user add
     /// names, since the file is replaced.
-    pub(crate) fn may_put(&self, directory: InodeId, old: Option<InodeId>) -> OpResult<()> {
-        self.may_add(directory)?;
-        match old {
+    pub(crate) fn may_put(&self, (parent, name): (InodeId, &ValidName), old: Option<InodeId>) -> OpResult<()> {
+        let verdict = self.may_add_in_step(parent).and_then(|()| match old {
             Some(old) if !self.rights(old, &self.view.inode(old)?)?.write => {
                 Err(self.denied("write to", old, Lack::Writing))
             }
             _ => Ok(()),
-        }
+        });
+        self.or_granted(verdict, &|| self.grants_put(parent, name))
+    }
+
+    fn may_add_in_step(&self, directory: InodeId) -> OpResult<()> {
+        self.reach_again(directory)?;
+        self.may_add(directory)
     }
 
     /// Whoever may write may also clear away the parts of their own uploads.
     pub(crate) fn may_discard(&self, parent: InodeId, name: &ValidName) -> OpResult<()> {
-        self.may_add(parent)?;
-        match self.may_remove(parent, name, WRITE)? {
-            Some((_, row)) if !self.owns(&row) => self.may_remove(parent, name, Permissions::DELETE).map(drop),
-            _ => Ok(()),
-        }
+        let verdict = self
+            .may_add_in_step(parent)
+            .and_then(|()| match self.may_remove(parent, name, WRITE)? {
+                Some((_, row)) if !self.owns(&row) => self.may_remove(parent, name, Permissions::DELETE).map(drop),
+                _ => Ok(()),
+            });
+        self.or_granted(verdict, &|| self.grants_removal(parent, name))
     }
 
     /// The file loses its name and its permissions.
-    pub(crate) fn may_give_content(&self, directory: InodeId, inode: InodeId) -> OpResult<()> {
-        self.may_add(directory)?;
-        self.need_owner("move", inode, Permissions::READ.union(WRITE))
+    pub(crate) fn may_give_content(&self, (parent, name): (InodeId, &ValidName), inode: InodeId) -> OpResult<()> {
+        let verdict = self
+            .may_add_in_step(parent)
+            .and_then(|()| self.need_owner("move", inode, Permissions::READ.union(WRITE)));
+        self.or_granted(verdict, &|| {
+            Ok(self.grants_move(parent, name)? && self.owns(&self.view.inode(inode)?))
+        })
     }
 
     pub(crate) fn may_list_trash(&self, top: InodeId) -> OpResult<()> {
@@ -221,7 +236,7 @@ impl<V: View> Checker<'_, V> {
         }
     }
 
-    fn not_permitted(&self, rule: Rule<'_>) -> OpError {
+    pub(super) fn not_permitted(&self, rule: Rule<'_>) -> OpError {
         Refusal::NotPermitted {
             user: &self.user.name,
             rule,
@@ -254,7 +269,7 @@ impl<V: View> Checker<'_, V> {
         Ok(Some((inode, row)))
     }
 
-    fn need_owner(&self, what: &str, inode: InodeId, list: Permissions) -> OpResult<()> {
+    pub(super) fn need_owner(&self, what: &str, inode: InodeId, list: Permissions) -> OpResult<()> {
         let row = self.view.inode(inode)?;
         if !self.owns(&row) {
             return Err(self.not_permitted(Rule::ForOwner { what, inode }));
@@ -295,7 +310,7 @@ impl<V: View> Checker<'_, V> {
     /// The holder of a token without the permission share must not make anything accessible for
     /// longer than the token is valid. Under an access list that cannot happen, since mode bits
     /// alone grant nothing.
-    fn may_open_up(&self, inode: InodeId, row: &InodeRow) -> OpResult<()> {
+    pub(super) fn may_open_up(&self, inode: InodeId, row: &InodeRow) -> OpResult<()> {
         if self.scope.is_none() || row.guard.is_some() {
             return Ok(());
         }

@@ -5,25 +5,30 @@
 //! same transaction as the answer or the change. Two rules must both allow it: the permission bits
 //! and lists of POSIX, and the access list that governs the inode.
 //!
-//! `changes` and `reads` have the tables of what each operation needs.
+//! `changes` and `reads` have the tables of what each operation needs. What they refuse, `grants`
+//! may still allow.
 
 mod changes;
 pub(crate) mod depth;
+mod grants;
 mod holds;
 pub(crate) mod predict;
 mod reads;
 mod refusal;
+pub(crate) mod standing;
 mod view;
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::fmt;
 
 use dfs_common::access::{DataPlace, Reason};
 use dfs_common::actor::{Actor, Scope};
-use dfs_common::wire::namespace::{AccessExplained, Attributes};
+use dfs_common::wire::namespace::{AccessExplained, Attributes, NamespaceRead};
 use dfs_common::{ErrorCode, InodeId, Permissions, Rights, SessionId, User};
 
+use self::standing::Standing;
 use self::view::View;
+use crate::route::Route;
 use refusal::{Lack, Refusal};
 pub(crate) use view::{StoredView, governing};
 
@@ -53,6 +58,11 @@ pub(crate) struct Checker<'a, V> {
     user: &'a User,
     scope: Option<Scope>,
     climbed_levels: Cell<usize>,
+    obeys_grants: bool,
+    /// By which right its checks have passed.
+    route: Cell<Route>,
+    /// The entries of a listing all have this directory.
+    last_directory: RefCell<Option<(InodeId, Standing)>>,
 }
 
 impl<V> fmt::Debug for Checker<'_, V> {
@@ -75,7 +85,28 @@ impl<'a, V: View> Checker<'a, V> {
             user: &actor.user,
             scope: actor.scope,
             climbed_levels: Cell::new(0),
+            obeys_grants: true,
+            route: Cell::new(Route::Ordinary),
+            last_directory: RefCell::new(None),
         }
+    }
+
+    /// For snapshots, in which nobody could revoke a grant.
+    pub(crate) fn without_grants(self) -> Self {
+        Self {
+            obeys_grants: false,
+            ..self
+        }
+    }
+
+    /// For the answer to a change that has passed by this route.
+    pub(crate) fn after(self, route: Route) -> Self {
+        self.route.set(route);
+        self
+    }
+
+    pub(crate) fn route(&self) -> Route {
+        self.route.get()
     }
 
     /// How many directories its checks have climbed. Each costs up to three rows.
@@ -215,6 +246,9 @@ impl<'a, V: View> Checker<'a, V> {
 
     /// Checks that the user can reach the inode by a path.
     fn reach(&self, inode: InodeId) -> OpResult<()> {
+        if self.user.is_anonymous() {
+            return Err(self.denied("reach", inode, Lack::NotPublic));
+        }
         if !self.is_in_scope(inode)? {
             if self.view.row(inode)?.is_none() && self.view.has_protocol_37()? {
                 return Err(crate::refusal::Refusal::Gone(inode).into());
@@ -275,13 +309,28 @@ impl<'a, V: View> Checker<'a, V> {
         let Some(row) = self.view.row(inode)? else {
             return Err(ErrorCode::StaleInode.into());
         };
-        attributes.rights = Some(self.rights(inode, &row)?);
+        let is_reached = self.route() == Route::Ordinary || self.is_reached(inode, &row)?;
+        let mut rights = if is_reached {
+            self.rights(inode, &row)?
+        } else {
+            Rights::default()
+        };
+        if !(rights.read && rights.write) {
+            rights = either(rights, self.granted_rights(inode, &row)?);
+        }
+        attributes.rights = Some(rights);
         if let Some(file) = &mut attributes.file
-            && self.data(inode, &row)? == (false, false)
+            && !(rights.read || rights.write)
+            && (!is_reached || self.data(inode, &row)? == (false, false))
         {
             file.key.bytes.clear();
         }
         Ok(())
+    }
+
+    /// Whether modes and lists let the user get to an inode that a grant has led to.
+    fn is_reached(&self, inode: InodeId, row: &InodeRow) -> OpResult<bool> {
+        Ok(!self.user.is_anonymous() && row.above().is_some() && self.barrier(inode)?.is_none())
     }
 
     fn denied(&self, what: &str, inode: InodeId, lack: Lack) -> OpError {
@@ -360,13 +409,15 @@ impl<'a, V: View> Checker<'a, V> {
 pub(crate) fn explain<V: View>(checker: &Checker<'_, V>, inode: InodeId) -> OpResult<AccessExplained> {
     let row = checker.view.inode(inode)?;
     let (granted, reason) = checker.granted(&row)?;
-    let barrier = checker.barrier(inode)?;
+    let (barrier, by_grants) = (checker.barrier(inode)?, checker.granted_rights(inode, &row)?);
     Ok(AccessExplained {
         granted,
         reason,
         posix: checker.posix(inode, &row)?,
         rights: match barrier {
-            None if !checker.user.disabled => checker.rights(inode, &row)?,
+            _ if checker.user.disabled => Rights::default(),
+            None if !checker.user.is_anonymous() => either(checker.rights(inode, &row)?, by_grants),
+            _ if by_grants.read || by_grants.write || by_grants.execute => by_grants,
             _ => Rights::default(),
         },
         barrier,
@@ -379,12 +430,23 @@ pub(crate) fn explain<V: View>(checker: &Checker<'_, V>, inode: InodeId) -> OpRe
 /// # Errors
 /// `AccessDenied` if neither.
 pub(crate) fn data_rights<V: View>(checker: &Checker<'_, V>, inode: InodeId) -> OpResult<((bool, bool), DataPlace)> {
-    checker.reach(inode)?;
+    checker.or_granted(checker.reach(inode), &|| {
+        checker.grants_read(&NamespaceRead::GetAttributes { inode })
+    })?;
     let row = checker.view.inode(inode)?;
     let Body::Regular { data, cut, layout, .. } = row.body else {
         return Err(crate::refusal::Refusal::NotRegular(inode).into());
     };
-    match checker.data(inode, &row)? {
+    let mut allowed = if checker.route() == Route::Ordinary {
+        checker.data(inode, &row)?
+    } else {
+        (false, false)
+    };
+    if allowed != (true, true) {
+        let more = checker.granted_rights(inode, &row)?;
+        allowed = (allowed.0 || more.read, allowed.1 || more.write);
+    }
+    match allowed {
         (false, false) => Err(checker.denied("read or write", inode, Lack::Data)),
         allowed => Ok((
             allowed,
@@ -396,5 +458,14 @@ pub(crate) fn data_rights<V: View>(checker: &Checker<'_, V>, inode: InodeId) -> 
                 snapshot: None,
             },
         )),
+    }
+}
+
+const fn either(one: Rights, other: Rights) -> Rights {
+    Rights {
+        read: one.read || other.read,
+        write: one.write || other.write,
+        execute: one.execute || other.execute,
+        ..other
     }
 }

@@ -1,5 +1,6 @@
 //! What each read needs, and what is left out of a user's answers.
 
+use dfs_common::grants::{GRANTS_ATTRIBUTE, LIFECYCLE_ATTRIBUTE};
 use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceRead};
 use dfs_common::{ErrorCode, Permissions};
 
@@ -29,6 +30,10 @@ impl<R: Rows + ?Sized> Checker<'_, StoredView<'_, R>> {
     }
 
     pub(crate) fn check_read(&self, read: &NamespaceRead) -> OpResult<()> {
+        self.or_granted(self.check_ordinary_read(read), &|| self.grants_read(read))
+    }
+
+    fn check_ordinary_read(&self, read: &NamespaceRead) -> OpResult<()> {
         const READ: Permissions = Permissions::READ;
         self.reach(read.subject())?;
         match read {
@@ -43,7 +48,10 @@ impl<R: Rows + ?Sized> Checker<'_, StoredView<'_, R>> {
             NamespaceRead::ReadLink { inode } => self.need("read", *inode, None, READ),
             NamespaceRead::GetXattr { inode, name } => match name.as_slice() {
                 name if is_acl(name) || name.starts_with(b"security.") => Ok(()),
-                name if name.starts_with(b"trusted.") => Err(ErrorCode::NoAttribute.into()),
+                GRANTS_ATTRIBUTE => Ok(()),
+                name if name.starts_with(b"trusted.") && name != LIFECYCLE_ATTRIBUTE => {
+                    Err(ErrorCode::NoAttribute.into())
+                }
                 _ => self.need("read attributes of", *inode, Some(|it| it.read), READ),
             },
             NamespaceRead::TestLock { inode, .. } | NamespaceRead::Locks { inode } => self.need_lock(*inode),

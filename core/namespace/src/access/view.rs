@@ -29,6 +29,11 @@ pub(crate) trait View {
 
     fn find(&self, parent: InodeId, name: &ValidName) -> OpResult<Option<InodeId>>;
 
+    /// The same as it is recorded, whoever holds the directory.
+    fn entry(&self, parent: InodeId, name: &ValidName) -> OpResult<Option<InodeId>> {
+        self.find(parent, name)
+    }
+
     fn xattr(&self, inode: InodeId, name: &[u8]) -> OpResult<Option<XattrRow>>;
 
     /// What the access list that governs the inode grants.
@@ -63,6 +68,10 @@ impl<R: Rows + ?Sized> View for StoredView<'_, R> {
 
     fn find(&self, parent: InodeId, name: &ValidName) -> OpResult<Option<InodeId>> {
         need_directory(self.rows, self.session, parent)?;
+        self.entry(parent, name)
+    }
+
+    fn entry(&self, parent: InodeId, name: &ValidName) -> OpResult<Option<InodeId>> {
         let (found, _) = probe(self.rows, self.hasher, parent, name)?;
         Ok(found.map(|found| found.entry.inode))
     }

@@ -8,7 +8,7 @@
 mod refusal;
 mod steps;
 
-pub use self::steps::UPLOADS;
+pub use crate::access::standing::UPLOADS;
 
 use std::collections::BTreeSet;
 

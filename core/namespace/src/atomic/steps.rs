@@ -8,9 +8,11 @@ use dfs_common::{ErrorCode, InodeId, Place, ValidName};
 
 use super::refusal::Refusal;
 use super::{Effect, unheld};
+use crate::access::standing::UPLOADS;
 use crate::access::{Checker, StoredView};
 use crate::audit::is_denial;
 use crate::obstacle::{OpError, OpResult};
+use crate::route::Route;
 use crate::rows::{Body, InodeRow};
 use crate::store::{Overlay, Rows, keys};
 use crate::transaction::Transaction;
@@ -18,9 +20,6 @@ use crate::{conditions, ops};
 
 /// Directories that the paths and the checks of one transaction may pass, in total.
 const LEVELS_MAX: usize = 250_000;
-
-/// Each user's unfinished S3 uploads are in a directory of the bucket whose name begins like this.
-pub const UPLOADS: &str = ".dfs-uploads-";
 
 type PathTarget = Option<(InodeId, InodeRow)>;
 
@@ -61,6 +60,7 @@ impl<'t, 's, S: Rows + ?Sized> Commit<'t, 's, S> {
             let checker = Checker::new(&*self.tx.rows, self.tx.hasher, self.tx.session(), user);
             let verdict = check(&checker);
             self.levels += checker.climbed_levels();
+            self.tx.route = checker.route();
             verdict?;
         }
         Ok((self.levels <= LEVELS_MAX).then_some(()).ok_or(Refusal::TooLarge)?)
@@ -107,9 +107,16 @@ impl<'t, 's, S: Rows + ?Sized> Commit<'t, 's, S> {
             }
             _ => self.check(|checker| checker.check_change(&op))?,
         }
+        self.run_checked(op)
+    }
+
+    fn run_checked(&mut self, op: NamespaceOp) -> OpResult<()> {
         let tx = &mut self.tx;
         let context = conditions::check_caller(&*tx.rows, tx.hasher, tx.context, &op)?;
-        let change = ops::apply(&mut Transaction::new(tx.rows, tx.counters, tx.hasher, context), &op)?;
+        let change = ops::apply(
+            &mut Transaction::new(tx.rows, tx.counters, tx.hasher, context).by(tx.route),
+            &op,
+        )?;
         self.effects.push((op, change));
         Ok(())
     }
@@ -205,6 +212,16 @@ impl<'t, 's, S: Rows + ?Sized> Commit<'t, 's, S> {
                     name,
                     mode: *mode,
                 })?;
+                // A grant may allow nothing in a directory that only leads to its path.
+                if self.tx.route != Route::Ordinary && mark.starts_with(b"user.") {
+                    let inode = self.walk(path)?;
+                    return self.run_checked(NamespaceOp::SetXattr {
+                        inode,
+                        name: mark.clone(),
+                        value: Vec::new(),
+                        mode: XattrMode::Either,
+                    });
+                }
                 let action = Action::SetXattr {
                     name: mark.clone(),
                     value: Some(Vec::new()),
@@ -251,7 +268,7 @@ impl<'t, 's, S: Rows + ?Sized> Commit<'t, 's, S> {
             Content::Named(path) => {
                 let (from, found) = self.place(path)?;
                 let (inode, row) = found.ok_or(ErrorCode::NotFound)?;
-                self.check(|checker| checker.may_give_content(from.0, inode))?;
+                self.check(|checker| checker.may_give_content(from, inode))?;
                 (inode, row, Some(from))
             }
         };
@@ -271,7 +288,7 @@ impl<'t, 's, S: Rows + ?Sized> Commit<'t, 's, S> {
             _ => {}
         }
         let old = old.as_ref().map(|(inode, row)| (*inode, row));
-        self.check(|checker| checker.may_put(to.0, old.map(|(inode, _)| inode)))?;
+        self.check(|checker| checker.may_put(to, old.map(|(inode, _)| inode)))?;
         let commit = written(&row, length_bytes)?;
         let write = NamespaceOp::CommitWrite { inode, commit };
 

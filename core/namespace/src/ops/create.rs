@@ -258,5 +258,6 @@ fn new_row<S: Rows + ?Sized>(
     };
     acl::inherit(tx, (parent, directory), (inode, &mut row), mode)?;
     row.mode &= MODE_BITS;
+    tx.route.settle(&mut row, directory, mode);
     Ok((inode, row))
 }

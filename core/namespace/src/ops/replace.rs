@@ -36,10 +36,12 @@ pub(crate) fn replace<S: Rows + ?Sized>(
         trash::copy_xattrs(tx, old, inode)?;
         row.xattr_bytes = before.xattr_bytes;
         xattr::delete(tx, inode, &mut row, CAPABILITY)?;
+        xattr::revoke_grants(tx, inode, &mut row)?;
     } else {
         (row.policy, row.guard) = (directory.policy, directory.guard);
         row.gid = new_gid((directory.mode, directory.gid), tx.caller());
         acl::inherit(tx, (to.0, &directory), (inode, &mut row), mode)?;
+        tx.route.settle(&mut row, &directory, mode);
     }
     row.mode &= MODE_BITS & !SET_ID;
 

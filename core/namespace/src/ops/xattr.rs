@@ -1,5 +1,6 @@
 //! Extended attributes.
 
+use dfs_common::grants::{GRANTS_ATTRIBUTE, Grants, Mark};
 use dfs_common::units::{XATTR_LIST_MAX_BYTES, XATTR_NAME_MAX_BYTES, XATTR_VALUE_MAX_BYTES};
 use dfs_common::wire::namespace::{NamespaceChange, XattrMode};
 use dfs_common::{ErrorCode, InodeId};
@@ -7,6 +8,7 @@ use dfs_common::{ErrorCode, InodeId};
 use crate::acl::{CAPABILITY, is_acl};
 use crate::obstacle::{OpError, OpResult};
 use crate::refusal::Refusal;
+use crate::release::has_protocol_37;
 use crate::rows::{InodeRow, XattrRow};
 use crate::store::{self, Rows, StoreError, keys};
 use crate::transaction::Transaction;
@@ -26,12 +28,19 @@ pub(crate) fn set<S: Rows + ?Sized>(
         return Err(ErrorCode::ArgumentTooBig.into());
     }
     let mut row = tx.inode(inode)?;
-    match (mode, get(tx, inode, &row, name)?) {
+    let before = get(tx, inode, &row, name)?;
+    match (mode, &before) {
         (XattrMode::Create, Some(_)) => return Err(ErrorCode::Exists.into()),
         (XattrMode::Replace, None) => return Err(ErrorCode::NoAttribute.into()),
         _ => {}
     }
     put(tx, inode, &mut row, name, value)?;
+    // A file's first grants take nothing away, and each public upload has some.
+    if is_grants(tx, name)?
+        && (row.is_directory() || before.is_some() || Grants::stored(value).marks.contains(&Mark::Private))
+    {
+        tx.restricts(&row);
+    }
     row.touch_ctime(tx.now());
     tx.put_inode(inode, &row)?;
     Ok(NamespaceChange::Done)
@@ -89,6 +98,9 @@ pub(crate) fn remove<S: Rows + ?Sized>(
         } else {
             Err(ErrorCode::NoAttribute.into())
         };
+    }
+    if is_grants(tx, name)? {
+        tx.restricts(&row);
     }
     row.touch_ctime(tx.now());
     tx.put_inode(inode, &row)?;
@@ -155,4 +167,21 @@ fn check_name(name: &[u8]) -> OpResult<()> {
         return Ok(());
     }
     Err(Refusal::OtherAttribute.into())
+}
+
+fn is_grants<S: Rows + ?Sized>(tx: &Transaction<'_, '_, S>, name: &[u8]) -> OpResult<bool> {
+    Ok(name == GRANTS_ATTRIBUTE && has_protocol_37(tx.rows)?)
+}
+
+/// A file's own grants were for the content that it had. The caller stores the inode's row.
+pub(super) fn revoke_grants<S: Rows + ?Sized>(
+    tx: &mut Transaction<'_, '_, S>,
+    inode: InodeId,
+    row: &mut InodeRow,
+) -> OpResult<()> {
+    match get(tx, inode, row, GRANTS_ATTRIBUTE)?.map(|value| Grants::stored(&value).revoked().value()) {
+        Some(Some(rest)) if has_protocol_37(tx.rows)? => put(tx, inode, row, GRANTS_ATTRIBUTE, &rest),
+        Some(None) if has_protocol_37(tx.rows)? => delete(tx, inode, row, GRANTS_ATTRIBUTE).map(drop),
+        _ => Ok(()),
+    }
 }

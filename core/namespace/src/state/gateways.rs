@@ -16,8 +16,6 @@ use crate::command::Outcome;
 use crate::obstacle::{OpError, OpResult};
 use crate::store::{self, Rows, Store, StoreError, keys};
 
-const FOR_EVER: Timestamp = Timestamp::from_nanos(i64::MAX);
-
 #[derive(Debug, thiserror::Error)]
 enum Invalid {
     #[error("a token for gateways needs a permission, and a bearer token a time of up to {} hours", BEARER_MAX_SECONDS / 3_600)]
@@ -34,6 +32,9 @@ dfs_common::error_code!(Invalid => InvalidArgument);
 
 /// `None`: it is no token for gateways.
 pub(super) fn proof_of<R: Rows + ?Sized>(rows: &R, id: TokenId) -> Result<Option<Proof>, StoreError> {
+    if id.user().is_some() {
+        return Ok(Some(Proof::S3Key));
+    }
     store::get(rows, &keys::proof(id))
 }
 
@@ -88,7 +89,7 @@ impl<S: Store> Applier<'_, S> {
             inode: Scope::EVERYWHERE,
             permissions: request.permissions,
             issued: now,
-            until: request.seconds.map_or(FOR_EVER, after),
+            until: request.seconds.map_or(tokens::FOR_EVER, after),
             within: None,
         };
         Ok((token, enabled(&self.rows, user)?))
@@ -100,7 +101,7 @@ impl<S: Store> Applier<'_, S> {
         id: TokenId,
         (now, asker): Ask,
     ) -> Result<Outcome, StoreError> {
-        let token: Option<Token> = store::get(&self.rows, &keys::token(id))?;
+        let token = tokens::find(&self.rows, id)?;
         let token = token.filter(|token| token.until > now).zip(proof_of(&self.rows, id)?);
         let Some(((token, _), gateway)) = token.zip(asker) else {
             return self.administered(Err(tokens::ended(id)));
@@ -118,7 +119,7 @@ impl<S: Store> Applier<'_, S> {
 
     pub(super) fn set_rate(&mut self, whose: &Limited, rate: Option<Rate>) -> Result<Outcome, StoreError> {
         if let Limited::User(name) = whose
-            && find_user(&self.rows, self.hasher, name)?.is_none()
+            && super::people::find_caller(&self.rows, self.hasher, name)?.is_none()
         {
             return self.administered(Err(Refusal::NoUser(name).into()));
         }
@@ -146,7 +147,7 @@ fn identity(id: TokenId, token: &Token, user: User) -> Identity {
         uid: user.uid,
         permissions: token.permissions,
         issued: token.issued,
-        until: Some(token.until).filter(|&until| until != FOR_EVER),
+        until: Some(token.until).filter(|&until| until != tokens::FOR_EVER),
     }
 }
 

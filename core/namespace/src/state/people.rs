@@ -59,7 +59,7 @@ pub(super) fn acting<R: Rows + ?Sized>(rows: &R, id: UserId, user: User) -> Resu
 
 /// The user, if requests in its name are allowed.
 pub(super) fn enabled<R: Rows + ?Sized>(rows: &R, id: UserId) -> OpResult<User> {
-    match store::get::<User, _>(rows, &keys::user(id))? {
+    match user(rows, id)? {
         Some(user) if !user.disabled => Ok(in_effect(rows, user)?),
         Some(user) if profile(rows, id)?.is_removed => Err(Refusal::Removed(&user.name).into()),
         Some(user) => Err(Refusal::Disabled(&user.name).into()),
@@ -78,4 +78,24 @@ pub(super) fn find_user<R: Rows + ?Sized>(
 
 pub(super) fn name_key(hasher: &dyn NameHash, name: &PrincipalName) -> Vec<u8> {
     keys::user_name(&hasher.hash(InodeId(0), name.as_str().as_bytes()))
+}
+
+/// A recorded user, or the built-in one.
+pub(super) fn user<R: Rows + ?Sized>(rows: &R, id: UserId) -> Result<Option<User>, StoreError> {
+    if id == UserId::ANONYMOUS {
+        return Ok(Some(User::anonymous()));
+    }
+    store::get(rows, &keys::user(id))
+}
+
+/// Like [`find_user`], where the built-in user may be meant too.
+pub(super) fn find_caller<R: Rows + ?Sized>(
+    rows: &R,
+    hasher: &dyn NameHash,
+    name: &PrincipalName,
+) -> Result<Option<UserId>, StoreError> {
+    if *name == User::anonymous().name && crate::release::has_protocol_37(rows)? {
+        return Ok(Some(UserId::ANONYMOUS));
+    }
+    find_user(rows, hasher, name)
 }

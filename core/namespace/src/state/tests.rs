@@ -11,6 +11,7 @@ mod data_ids;
 mod decoders;
 mod events;
 mod file_keys;
+mod grants;
 mod health;
 mod holds;
 mod locks;

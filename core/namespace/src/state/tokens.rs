@@ -27,6 +27,8 @@ const TOKENS_MAX: usize = 4_096;
 /// [`TOKENS_MAX`].
 const GIVEN_MAX: usize = 256;
 
+pub(super) const FOR_EVER: Timestamp = Timestamp::from_nanos(i64::MAX);
+
 /// Longer paths are cut off in lists.
 const PATH_MAX_BYTES: usize = 4_096;
 
@@ -115,9 +117,28 @@ pub struct Reader {
     pub token: Option<TokenId>,
 }
 
+/// A recorded token, or the one that a user has without a record.
+pub(super) fn find<R: Rows + ?Sized>(rows: &R, id: TokenId) -> Result<Option<Token>, StoreError> {
+    match id.user() {
+        Some(user) if crate::release::has_protocol_37(rows)? => Ok(Some(Token {
+            user,
+            holder: user,
+            inode: Scope::EVERYWHERE,
+            permissions: if user == UserId::ANONYMOUS {
+                Permissions::READ
+            } else {
+                Permissions::ALL
+            },
+            issued: Timestamp::from_nanos(0),
+            until: FOR_EVER,
+            within: None,
+        })),
+        _ => store::get(rows, &keys::token(id)),
+    }
+}
+
 fn of_holder<R: Rows + ?Sized>(rows: &R, id: TokenId, holder: Option<UserId>) -> OpResult<Token> {
-    let token: Option<Token> = store::get(rows, &keys::token(id))?;
-    let token = token.filter(|token| Some(token.holder) == holder);
+    let token = find(rows, id)?.filter(|token| Some(token.holder) == holder);
     Ok(token.ok_or(TokenError::Ended(id))?)
 }
 
@@ -288,7 +309,7 @@ impl<S: Store> State<S> {
 
     pub fn token(&self, id: TokenId) -> Result<Option<Token>, StoreError> {
         let _cache = self.cache.read();
-        store::get(&self.store, &keys::token(id))
+        find(&self.store, id)
     }
 
     /// Every token, or those that a user has given or holds. S3 keys have a list of their own.

@@ -208,7 +208,7 @@ fn on_host(host: &str, uid: u32) -> Actor<'static> {
 fn actor<R: Rows + ?Sized>(rows: &R, asker: Requester) -> Result<Actor<'static>, StoreError> {
     let Some(asker) = asker else { return Ok(Actor::Group) };
     let user: Option<User> = match UserId::of(asker) {
-        Some(id) => store::get(rows, &keys::user(id))?,
+        Some(id) => super::people::user(rows, id)?,
         None => None,
     };
     Ok(match user {

@@ -10,7 +10,7 @@ use dfs_common::{
 };
 
 use super::machine::State;
-use super::people::{acting, find_user, in_effect, name_key};
+use super::people::{acting, find_caller, in_effect, name_key};
 use super::refusal::Refusal;
 use super::rows::SessionRow;
 use super::tokens::{actor, drop_expired};
@@ -65,8 +65,8 @@ pub(super) fn access<R: Rows + ?Sized>(
     let user = match about {
         Some(name) => {
             let unknown = || Refusal::NoUser(name);
-            let id = find_user(rows, hasher, name)?.ok_or_else(unknown)?;
-            let user: User = store::get(rows, &keys::user(id))?.ok_or_else(unknown)?;
+            let id = find_caller(rows, hasher, name)?.ok_or_else(unknown)?;
+            let user = super::people::user(rows, id)?.ok_or_else(unknown)?;
             let actor = acting(rows, id, in_effect(rows, user)?)?;
             Some(explain(&Checker::new(rows, hasher, session, &actor), inode)?)
         }
@@ -84,7 +84,7 @@ pub(super) fn add<S: Rows + ?Sized>(
     now: Timestamp,
 ) -> OpResult<UserId> {
     user.check().map_err(OpError::Answer)?;
-    if find_user(rows, hasher, &user.name)?.is_some() {
+    if find_caller(rows, hasher, &user.name)?.is_some() {
         return Err(Refusal::UserExists(&user.name).into());
     }
     let id = counters.next_user;

@@ -13,13 +13,14 @@ use s3s::dto::{CompleteMultipartUploadInput, CompleteMultipartUploadOutput, Comp
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::state::{self, DATA, Description, PART_MIN_BYTES, Part, Place, Upload, own_name};
-use crate::s3::bucket::{Bucket, Object, Publication};
+use crate::s3::bucket::{Bucket, Object};
 use crate::s3::checksum::{Checksum, with_checksum};
 use crate::s3::encryption::CipherContext;
 use crate::s3::error::OrS3;
 use crate::s3::key::{Key, name};
+use crate::s3::publish::Publication;
 use crate::s3::record::{self, Digests, Record};
-use crate::s3::transfer::Source;
+use crate::s3::source::Source;
 use crate::s3::writes::of_staged;
 
 /// If more is to be copied, the answer begins at once, so that the client does not give up.
@@ -330,10 +331,14 @@ impl Completion {
             digests: self.digests.clone(),
             ..self.upload.description.record.clone()
         };
-        let (if_match, if_none_match) = (self.input.if_match.as_ref(), self.input.if_none_match.as_ref());
+        let parse = |text: &Option<String>| text.as_ref().map(|it| s3s::dto::ETagCondition::parse_http_header(it.as_bytes())).transpose().map_err(|_| s3_error!(InvalidArgument, "A condition of the upload is not an ETag"));
+let first = &self.upload.description.conditions;
+let first = (parse(&first[0])?, parse(&first[1])?);
+let (if_match, if_none_match) = (self.input.if_match.as_ref().or(first.0.as_ref()), self.input.if_none_match.as_ref().or(first.1.as_ref()));
         let mut what = Publication {
             if_match,
             if_none_match,
+            exposure: self.upload.exposure(&self.bucket).await?,
             guard: Some(self.guard.clone()),
             ..of_staged(staged.as_ref(), record)
         };

@@ -12,6 +12,7 @@
 //! part's symlink, or else the completion. So a stalled request cannot damage a finished object.
 
 mod complete;
+pub(super) mod expiry;
 mod parts;
 mod state;
 
@@ -27,9 +28,8 @@ use s3s::dto::{
 };
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
-pub(super) use self::complete::complete;
-pub(super) use self::parts::{copy_part, list_parts, put_part};
 use self::state::{DATA, Description, Upload};
+use super::acl::{Canned, Exposure};
 use super::bucket::{Bucket, put_content, set_xattr, step};
 use super::checksum::Algorithm;
 use super::encryption::CipherContext;
@@ -40,6 +40,9 @@ use super::lists::Encoding;
 use super::record::{IMPLICIT, Record, time};
 use super::transfer::CALLER;
 use crate::edge::unix_seconds;
+
+pub(super) use self::complete::complete;
+pub(super) use self::parts::{copy_part, list_parts, put_part};
 
 /// An upload without a new part for this long is removed when its user begins another.
 const ABANDONED_SECONDS: i64 = 7 * 86_400;
@@ -63,7 +66,8 @@ pub(super) async fn create(
     request: &S3Request<CreateMultipartUploadInput>,
 ) -> S3Result<S3Response<CreateMultipartUploadOutput>> {
     let input = &request.input;
-    if Key::parse(&input.key)?.is_directory {
+    let key = Key::parse(&input.key)?;
+    if key.is_directory {
         return Err(s3_error!(
             InvalidArgument,
             "A key that ends with a slash is a directory, and has no content"
@@ -88,7 +92,11 @@ pub(super) async fn create(
         },
         algorithm,
         is_combined,
+        acl: Canned::of_request(&request.headers)?, conditions: ["if-match", "if-none-match"].map(|name| Some(request.headers.get(name)?.to_str().unwrap_or_default().to_owned())),
     };
+    Exposure::of_request(bucket, &key, &request.headers).await?;
+    // Whoever may not write there is told before any part is sent.
+    bucket.walk(&key.names).await.if_there()?;
     remove_abandoned(bucket).await?;
     // Ids begin with the time, so that they sort by it.
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();

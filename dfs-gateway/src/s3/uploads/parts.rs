@@ -18,7 +18,7 @@ use crate::s3::bucket::{ATTEMPTS, Bucket, put_content, step};
 use crate::s3::checksum::with_checksum;
 use crate::s3::encryption::CipherContext;
 use crate::s3::error::{OrS3, is_gone, keeps_changing};
-use crate::s3::key::name;
+use crate::s3::key::{Key, name};
 use crate::s3::listing::PAGE_MAX;
 use crate::s3::reads::Conditions;
 use crate::s3::record::{Digests, Encryption, time};
@@ -166,7 +166,7 @@ pub(crate) async fn put_part(
     let mut writing = begin(bucket, &upload, input.part_number, body.length).await?;
     let keyed = keyed.of_parts([(writing.size, writing.nonce)]);
     let digests = body
-        .receive(Some(&mut writing.staged), algorithm, keyed.cipher()?)
+        .receive(&bucket.visitor, Some(&mut writing.staged), algorithm, keyed.cipher()?)
         .await?;
     finish(bucket, &upload, writing, &digests, &keyed).await?;
     Ok(keyed.answer(with_checksum!(
@@ -192,7 +192,9 @@ pub(crate) async fn copy_part(
         if_modified_since: input.copy_source_if_modified_since.as_ref(),
         if_unmodified_since: input.copy_source_if_unmodified_since.as_ref(),
     };
-    let (object, source) = open_source(bucket, (&input.copy_source, &request.headers), &conditions).await?;
+    let key = Key::parse(&input.key)?;
+    let (object, source, exposure) =
+        open_source((bucket, &key), (&input.copy_source, &request.headers), &conditions).await?;
     let range = match input.copy_source_range.as_deref().map(dto::Range::parse) {
         None => 0..object.size(),
         Some(Ok(dto::Range::Int {
@@ -210,6 +212,7 @@ pub(crate) async fn copy_part(
     if range.end - range.start > BODY_MAX_BYTES {
         return Err(s3_error!(EntityTooLarge, "A part may have 5 GiB"));
     }
+    upload.limit_exposure(bucket, exposure).await?;
     let mut writing = begin(bucket, &upload, input.part_number, range.end - range.start).await?;
     let keyed = keyed.of_parts([(writing.size, writing.nonce)]);
     let mut hashing = Digester::new(upload.description.algorithm, keyed.cipher()?);

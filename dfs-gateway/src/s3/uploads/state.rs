@@ -9,7 +9,8 @@ use hyper::HeaderMap;
 use s3s::{S3Result, s3_error};
 use serde::{Deserialize, Serialize};
 
-use crate::s3::bucket::{Bucket, prune, step};
+use crate::s3::acl::{Canned, Exposure};
+use crate::s3::bucket::{Bucket, prune, set_xattr, step};
 use crate::s3::checksum::{Algorithm, Checksum};
 use crate::s3::customer::OWN;
 use crate::s3::encryption::CipherContext;
@@ -21,6 +22,14 @@ use crate::s3::settings::setting;
 pub(super) const DESCRIPTION: &[u8] = b"user.s3.upload";
 pub(super) const DATA: &str = "data";
 pub(super) const SIZE: &str = "size";
+/// Attributes of an upload with parts that are copies of closed objects. There is one for each
+/// exposure, since parts arrive at the same time.
+const CLOSED: [(&[u8], Exposure); 4] = [
+    (b"user.s3.private", Exposure::Canned(Canned::Private)),
+    (b"user.s3.without-077", Exposure::Without(0o077)),
+    (b"user.s3.without-070", Exposure::Without(0o070)),
+    (b"user.s3.without-007", Exposure::Without(0o007)),
+];
 /// Of every part but the last, as in S3.
 pub(super) const PART_MIN_BYTES: u64 = 5 << 20;
 /// How often a removal begins again because parts still arrive.
@@ -33,6 +42,11 @@ pub(super) struct Description {
     pub(super) algorithm: Option<Algorithm>,
     /// The object's checksum is that of its bytes, not that of the parts' checksums.
     pub(super) is_combined: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) acl: Option<Canned>,
+/// `If-Match` and `If-None-Match`, which some clients send only when they begin.
+#[serde(default)]
+pub(super) conditions: [Option<String>; 2],
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -141,6 +155,31 @@ impl Upload {
             return Ok(None);
         };
         Ok(serde_json::from_slice(&bucket.client().readlink(link).await.or_s3()?).ok())
+    }
+
+    pub(super) async fn limit_exposure(&self, bucket: &Bucket, exposure: Exposure) -> S3Result<()> {
+        let Some((name, _)) = CLOSED.iter().find(|it| it.1 == exposure) else {
+            return Ok(());
+        };
+        bucket
+            .commit(Vec::new(), vec![set_xattr(&self.path, name, Some(Vec::new()))])
+            .await
+            .or_s3()
+    }
+
+    pub(super) async fn exposure(&self, bucket: &Bucket) -> S3Result<Exposure> {
+        let names = bucket.client().list_xattr(self.inode).await.or_s3()?;
+        let limits = CLOSED
+            .iter()
+            .filter(|it| names.iter().any(|name| name == it.0))
+            .map(|it| it.1);
+        let inherited = limits.reduce(|_, _| Exposure::Canned(Canned::Private));
+        Ok(self
+            .description
+            .acl
+            .map(Exposure::Canned)
+            .or(inherited)
+            .unwrap_or_default())
     }
 
     /// `None`: the part is being written, or its request has failed.

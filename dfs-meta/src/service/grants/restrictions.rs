@@ -75,7 +75,7 @@ impl Shared {
                     .then(|| vec![*inode])?
             }
             NamespaceOp::SetXattr { inode, name, .. } | NamespaceOp::RemoveXattr { inode, name }
-                if name.starts_with(b"system.") =>
+                if is_permission(name) =>
             {
                 vec![*inode]
             }
@@ -90,7 +90,7 @@ impl Shared {
     pub(crate) async fn restrict_for_commit(self: &Arc<Self>, atomic: &Atomic) -> Result<Option<RestrictionGuard<'_>>> {
         let may_restrict = |step: &&Step| match &step.action {
             Action::SetAttributes(set) => (set.mode, set.uid, set.gid) != (None, None, None),
-            Action::SetXattr { name, .. } => name.starts_with(b"system."),
+            Action::SetXattr { name, .. } => is_permission(name),
             _ => false,
         };
         let paths: BTreeSet<_> = atomic
@@ -198,4 +198,8 @@ impl Shared {
             let _ = tokio::time::timeout_at(Instant::now() + Duration::from_millis(left_ms), stopped.changed()).await;
         }
     }
+}
+
+fn is_permission(attribute: &[u8]) -> bool {
+    attribute.starts_with(b"system.") || attribute == dfs_common::grants::GRANTS_ATTRIBUTE
 }

@@ -47,13 +47,11 @@ url = urllib.parse.urlparse(s3.generate_presigned_url("put_object", {**B, "Key":
 with socket.create_connection((url.hostname, url.port)) as cut:
     cut.sendall(f"PUT {url.path}?{url.query} HTTP/1.1\r\nHost: {url.netloc}\r\nContent-Length: 9\r\n\r\nhalf".encode())
     cut.shutdown(socket.SHUT_WR); cut.recv(99)
-same((code(get, key="wrong"), code(s3.put_bucket_policy, **B, Policy="{}")), ("NoSuchKey", "NotImplemented"))
+same((code(get, key="wrong"), code(s3.put_bucket_policy, **B, Policy="{}")), ("NoSuchKey", "MalformedPolicy"))
 
 same([code(bob.put_object, **B, Key="bobs"), code(bob.delete_object, **B, Key="b")], ["AccessDenied"] * 2)
 same(bob.get_object(**B, Key="b")["ContentLength"], 0)
-subprocess.run("dfs s3 limit set 1 --user bob", shell=True, check=True); time.sleep(1.5)
-assert "SlowDown" in together(lambda _: code(bob.list_buckets), range(20))
-subprocess.run("dfs s3 limit unset --user bob; dfs s3 key revoke $(jq -r .access_key bob.json)", shell=True, check=True)
+subprocess.run("dfs s3 key revoke $(jq -r .access_key bob.json)", shell=True, check=True)
 same(code(client("bob", "TWO").get_object, **B, Key="b"), "InvalidAccessKeyId")
 time.sleep(1); same(code(bob.get_object, **B, Key="b"), "AccessDenied")
 s3.delete_objects(**B, Delete={"Objects": [{"Key": key} for key in keys + ["large", "copy", "race"]]})
@@ -107,7 +105,7 @@ same((get("one", **OTHER), open(f"{M}/sealed/two", "rb").read()), (text, text))
 os.truncate(f"{M}/sealed/one", 9); same(code(get, key="one", **OTHER), "InvalidObjectState")
 
 url = s3.generate_presigned_url("put_object", {**B, "Key": "x"}) + "&X-Amz-Server-Side-Encryption-Customer-Key=k"
-assert b"belongs into headers" in subprocess.check_output(["curl", "-sX", "PUT", url])
+assert b"<Error>" in subprocess.check_output(["curl", "-sX", "PUT", url]); same(code(get, key="x"), "NoSuchKey")
 parts = [os.urandom((5 << 20) + 3), b"end"]
 U = {**B, "Key": "large", "UploadId": s3.create_multipart_upload(**B, Key="large", **K)["UploadId"]}
 try: s3.upload_part(**U, PartNumber=1, Body=b"x", **OTHER); assert False

@@ -31,3 +31,27 @@ fn three_gateways_hold_one_rate() {
 fn a_large_upload_is_completed_in_place() {
     play("gateway/completion");
 }
+
+#[test]
+#[ignore = "long: cargo xtask long gateway"]
+fn default_clients_move_many_small_objects() {
+    play("gateway/clients");
+}
+
+#[test]
+#[ignore = "long: cargo xtask long gateway"]
+fn forms_and_links_work_in_chromium() {
+    play("gateway/browser");
+}
+
+#[test]
+#[ignore = "long: cargo xtask long gateway"]
+fn slow_transfers_take_little_memory() {
+    play("gateway/slow");
+}
+
+#[test]
+#[ignore = "long: cargo xtask long gateway"]
+fn uploads_of_five_gib_complete() {
+    play("gateway/large");
+}

@@ -109,7 +109,7 @@ impl<S: Store> State<S> {
             (_, NamespaceRead::Access { inode, user: about }) => {
                 users::access(rows, hasher, (session, user), (*inode, about.as_ref()))
             }
-            (Some((_, actor)), _) => Checker::new(rows, hasher, session, actor).read(read),
+            (Some((_, actor)), _) => Checker::new(rows, hasher, session, actor).without_grants().read(read),
             (None, _) => read::read(rows, hasher, session, read),
         }
     }
@@ -177,7 +177,7 @@ impl<S: Store> State<S> {
             .filter(|it| it.root == root)
             .ok_or(ErrorCode::NotFound)?;
         if let Some((_, actor)) = asker.1 {
-            let checker = Checker::new(&present, self.hasher.as_ref(), asker.0, actor);
+            let checker = Checker::new(&present, self.hasher.as_ref(), asker.0, actor).without_grants();
             checker.check_read(&NamespaceRead::Parent { inode: root })?;
         }
         match read {
@@ -220,7 +220,9 @@ impl<S: Store> State<S> {
             };
             let mut attributes = row.attributes(root);
             if let Some((_, actor)) = asker.1 {
-                Checker::new(&rows, self.hasher.as_ref(), asker.0, actor).show(&mut attributes)?;
+                Checker::new(&rows, self.hasher.as_ref(), asker.0, actor)
+                    .without_grants()
+                    .show(&mut attributes)?;
             }
             show(snapshot, &mut attributes);
             entries.push(DirectoryEntry {
@@ -241,7 +243,7 @@ impl<S: Store> State<S> {
     ) -> OpResult<DataPlace> {
         self.in_snapshot(inode, |snapshot, rows| {
             match data_rights(
-                &Checker::new(rows, self.hasher.as_ref(), session, actor),
+                &Checker::new(rows, self.hasher.as_ref(), session, actor).without_grants(),
                 inode.original(),
             )? {
                 ((true, _), place) if place.volume == snapshot.volume => Ok(DataPlace {

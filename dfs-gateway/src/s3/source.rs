@@ -1,0 +1,190 @@
+//! Reads a file for a download or a copy, in bounded memory.
+
+use std::ops::{Range};
+use std::sync::{Arc};
+
+use bytes::{Bytes};
+use dfs_client::{OpenMode};
+use dfs_client::staged::{Staged};
+use dfs_common::{ErrorCode, FileHandleId, InodeId, Result};
+use dfs_common::units::{MAX_IO_SIZE_BYTES};
+use dfs_common::wire::namespace::{Attributes, Caller};
+use futures_util::{stream};
+use s3s::dto::{StreamingBlob};
+use tokio::sync::{mpsc, oneshot};
+
+use crate::edge::{Visitor};
+use crate::edge::pace::{Pace, in_turn};
+use super::customer::{Cipher};
+use super::transfer::{CALLER, Digester, TRANSFER_BYTES};
+
+/// What is read at a time without a lane, and all that a connection ever has.
+const SMALL_BYTES: usize = 64 << 10;
+/// Bytes a second from which a download gets a lane. Below that, its read-ahead would expire unused.
+const FAST: u32 = 16 << 20;
+
+/// A file that is open for reading.
+pub(super) struct Source {
+    visitor: Arc<Visitor>,
+    pub(super) handle: FileHandleId,
+    pub(super) attributes: Attributes,
+    /// Decrypts what is read.
+    pub(super) cipher: Option<Cipher>,
+}
+
+impl Drop for Source {
+    fn drop(&mut self) {
+        let _ = self.visitor.client.release(self.handle);
+    }
+}
+
+impl Source {
+    pub(super) async fn open(visitor: &Arc<Visitor>, inode: InodeId) -> Result<Self> {
+        let mode = OpenMode {
+            read: true,
+            ..OpenMode::default()
+        };
+        let (attributes, handle, _) = visitor.client.open(inode, mode).await?;
+        let source = Self {
+            visitor: Arc::clone(visitor),
+            handle,
+            attributes,
+            cipher: None,
+        };
+        let caller = Caller {
+            uid: visitor.identity.uid,
+            ..CALLER
+        };
+        visitor.client.report_open(caller, &source.attributes).await?;
+        Ok(source)
+    }
+
+    /// For a reader that never makes the gateway wait.
+    pub(super) fn full_pace(&self) -> Pace {
+        let mut pace = Pace::new(&self.visitor.lanes, FAST);
+        pace.trust();
+        pace
+    }
+
+    /// Reads the beginning of the range, and removes it from that.
+    pub(super) async fn read(&self, range: &mut Range<u64>, pace: &Pace) -> Result<Bytes> {
+        let piece = if pace.has_lane() {
+            self.visitor.client.resume_read_ahead(self.handle);
+            MAX_IO_SIZE_BYTES as u64
+        } else {
+            self.visitor.client.stop_read_ahead(self.handle);
+            SMALL_BYTES as u64
+        };
+        let size = (piece - range.start % piece).min(range.end - range.start);
+        let read = self.visitor.client.read(self.handle, range.start, size as u32);
+let is_short = range.start == 0 && size == range.end;
+let mut bytes = if pace.has_lane() || is_short { read.await? } else { in_turn(&self.visitor.turns, read).await? };
+        if let Some(cipher) = &self.cipher {
+            bytes = cipher.apply(range.start, &bytes)?;
+        }
+        range.start += bytes.len() as u64;
+        // A mount has truncated the file.
+        if bytes.is_empty() {
+            Err(ErrorCode::ConditionFailed.into())
+        } else {
+            Ok(bytes)
+        }
+    }
+
+    pub(super) async fn copy(
+        &self,
+        mut range: Range<u64>,
+        staged: &mut Staged,
+        mut hashing: Option<&mut Digester>,
+    ) -> Result<()> {
+        let mut pace = self.full_pace();
+        while !range.is_empty() {
+            let mut bytes = self.read(&mut range, &pace).await?;
+            if let Some(hashing) = &mut hashing {
+                bytes = hashing.pass(bytes)?;
+            }
+            staged.write(&bytes).await?;
+            pace.moved(bytes.len());
+            if !pace.has_lane() {
+                staged.drain().await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends what is read already, and then the range after it.
+    async fn send(
+        &self,
+        (mut read, mut range): (Bytes, Range<u64>),
+        pace: &mut Pace,
+        sender: &mpsc::Sender<Result<Bytes>>,
+    ) -> Result<()> {
+        while !read.is_empty() || !range.is_empty() {
+            if read.is_empty() {
+                read = self.read(&mut range, pace).await?;
+            }
+            // A copy, so that a client that stalls keeps no more than this.
+            let bytes = if pace.has_lane() {
+                Bytes::copy_from_slice(&read.split_to(read.len().min(SMALL_BYTES)))
+            } else {
+                std::mem::take(&mut read)
+            };
+            let (length, (guard, mut sent)) = (bytes.len(), oneshot::channel::<()>());
+            if sender
+                .send(Ok(Bytes::from_owner(GuardedBytes { bytes, _guard: guard })))
+                .await
+                .is_err()
+            {
+                break;
+            }
+            while let Err(_lane) = pace.wait(&mut sent).await {
+                range.start -= std::mem::take(&mut read).len() as u64;
+                self.visitor.client.stop_read_ahead(self.handle);
+            }
+            pace.moved(length);
+        }
+        Ok(())
+    }
+
+    /// An error in the first piece is still an answer. A later one breaks the connection off.
+    pub(super) async fn into_body(self, mut range: Range<u64>) -> Result<StreamingBlob> {
+        let length = range.end - range.start;
+        let room = self.visitor.room(length.min(TRANSFER_BYTES)).await?;
+        let mut pace = if length <= MAX_IO_SIZE_BYTES as u64 {
+            self.full_pace()
+        } else {
+            Pace::new(&self.visitor.lanes, FAST)
+        };
+        let bytes = if range.is_empty() {
+            Bytes::new()
+        } else {
+            self.read(&mut range, &pace).await?
+        };
+        if range.is_empty() && length <= TRANSFER_BYTES {
+            return Ok(s3s::Body::from(Bytes::from_owner(GuardedBytes { bytes, _guard: room })).into());
+        }
+        let (sender, mut pieces) = mpsc::channel(1);
+        dfs_tasks::spawn(dfs_tasks::trace::follow(async move {
+            if let Err(error) = self.send((bytes, range), &mut pace, &sender).await {
+                tracing::warn!(%error, "a download is broken off");
+                let _ = sender.send(Err(error)).await;
+            }
+            drop(room);
+        }));
+        Ok(StreamingBlob::wrap(stream::poll_fn(move |context| {
+            pieces.poll_recv(context)
+        })))
+    }
+}
+
+/// Bytes with something that is dropped once they are sent.
+struct GuardedBytes<T> {
+    bytes: Bytes,
+    _guard: T,
+}
+
+impl<T> AsRef<[u8]> for GuardedBytes<T> {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
