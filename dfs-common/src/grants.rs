@@ -50,7 +50,6 @@ pub enum Grantee {
 impl Grantee {
     pub fn includes(&self, user: &User) -> bool {
         match self {
-            
             Self::Subject(_) if user.is_anonymous() => false,
             Self::Anyone | Self::Subject(Subject::Everyone) => true,
             Self::Subject(Subject::User(name)) => *name == user.name,

@@ -30,8 +30,10 @@ impl Route {
             && directory.uid != 0
         {
             (row.uid, row.gid) = (directory.uid, directory.gid);
-// Such bits would outlast the grant. Those of a default list are the owner's wish.
-if row.xattr_bytes == 0 { row.mode &= directory.mode | !0o022; }
+            // Such bits would outlast the grant. Those of a default list are the owner's wish.
+            if row.xattr_bytes == 0 {
+                row.mode &= directory.mode | !0o022;
+            }
         }
     }
 }

@@ -78,7 +78,8 @@ pub struct Visitor {
     pub(crate) host: Client,
     rooms: [Arc<Semaphore>; 2],
     /// See [`pace`].
-    pub(crate) lanes: Arc<Semaphore>, pub(crate) turns: Arc<Semaphore>,
+    pub(crate) lanes: Arc<Semaphore>,
+    pub(crate) turns: Arc<Semaphore>,
     is_finalized: OnceCell<()>,
 }
 
@@ -126,7 +127,8 @@ pub struct Edge {
     lookups: Semaphore,
     limiters: Mutex<HashMap<UserId, (Arc<Limiter>, Instant)>>,
     sessions: Mutex<HashMap<TokenId, Slot>>,
-    room: Arc<Semaphore>, turns: Arc<Semaphore>,
+    room: Arc<Semaphore>,
+    turns: Arc<Semaphore>,
     lanes: Arc<Semaphore>,
 }
 
@@ -152,7 +154,8 @@ impl Edge {
             limiters: Mutex::default(),
             sessions: Mutex::default(),
             room: Arc::new(Semaphore::new(ROOM_KIB)),
-            turns: Arc::new(Semaphore::new(processors * TURNS_PER_PROCESSOR)), lanes: Arc::new(Semaphore::new((processors * LANES_PER_PROCESSOR).min(LANES_MAX))),
+            turns: Arc::new(Semaphore::new(processors * TURNS_PER_PROCESSOR)),
+            lanes: Arc::new(Semaphore::new((processors * LANES_PER_PROCESSOR).min(LANES_MAX))),
         });
         let weak = Arc::downgrade(&edge);
         dfs_tasks::spawn(async move {
@@ -297,7 +300,8 @@ impl Edge {
                     client,
                     host: self.host.clone(),
                     rooms,
-                    turns: Arc::clone(&self.turns), lanes: Arc::clone(&self.lanes),
+                    turns: Arc::clone(&self.turns),
+                    lanes: Arc::clone(&self.lanes),
                     is_finalized: OnceCell::new(),
                 }))
             })

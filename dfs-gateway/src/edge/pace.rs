@@ -75,12 +75,14 @@ impl Pace {
 /// Lets a few pieces of slow transfers move at a time, so that a short request never waits behind
 /// thousands. One that waits for a slow disk or a dead node gives its turn up.
 pub(crate) async fn in_turn<T>(turns: &Semaphore, piece: impl Future<Output = T>) -> T {
-let turn = turns.acquire().await;
-let mut piece = Box::pin(piece);
-if let Ok(done) = timeout(TURN, &mut piece).await { return done; }
-drop(turn);
-piece.await }
-
+    let turn = turns.acquire().await;
+    let mut piece = Box::pin(piece);
+    if let Ok(done) = timeout(TURN, &mut piece).await {
+        return done;
+    }
+    drop(turn);
+    piece.await
+}
 
 #[cfg(test)]
 mod tests {

@@ -319,10 +319,18 @@ pub(super) async fn set_of_object(
 ) -> S3Result<()> {
     for _ in 0..ATTEMPTS {
         let (key, object) = bucket.object(key).await?;
-        let steps = match Canned::stated(headers, listed, &bucket.owner(object.attributes.uid))? {
-            Canned::Private => closing(bucket, &key.names, object.attributes.mode & 0o7700).await?,
-            _ if key.is_directory && object.attributes.mode & 1 == 0 => return Err(s3_error!(AccessDenied, "Only a mount can open a closed directory")),
-public => plan(bucket, &key, Exposure::Canned(public)).await?.steps,
+        let is_reset = listed.is_none() && headers.contains_key("x-amz-acl") && Canned::of_request(headers)?.is_none();
+        let stated = (!is_reset)
+            .then(|| Canned::stated(headers, listed, &bucket.owner(object.attributes.uid)))
+            .transpose()?;
+        let steps = match stated {
+            None => reset(bucket, &key).await?,
+            Some(Canned::Private) if listed.is_some() && is_owner_only(bucket, &object).await? => Vec::new(),
+            Some(Canned::Private) => closing(bucket, &key.names, object.attributes.mode & 0o7700).await?,
+            _ if key.is_directory && object.attributes.mode & 1 == 0 => {
+                return Err(s3_error!(AccessDenied, "Only a mount can open a closed directory"));
+            }
+            Some(public) => plan(bucket, &key, Exposure::Canned(public)).await?.steps,
         };
         match bucket.commit(vec![object.unchanged()], steps).await {
             Err(error) if error.code == ErrorCode::ConditionFailed => {}
@@ -330,4 +338,27 @@ public => plan(bucket, &key, Exposure::Canned(public)).await?.steps,
         }
     }
     Err(keeps_changing())
+}
+
+/// Whether only a policy can open the object. s3cmd writes the ACL of each copy back, which must not
+/// exclude it from that policy.
+async fn is_owner_only(bucket: &Bucket, object: &Object) -> S3Result<bool> {
+    let both = Protection::of_all(bucket, &[bucket.inode, object.attributes.inode])
+        .await
+        .or_s3()?;
+    Ok(both.iter().all(|it| sharing::check_owner(bucket, it).is_ok())
+        && both[0].attributes.mode & 0o011 == 0
+        && !both[1].grants.opens())
+}
+
+/// Makes an object as open as a new one.
+async fn reset(bucket: &Bucket, key: &Key) -> S3Result<Vec<Step>> {
+    if key.is_directory {
+        return Err(unsupported());
+    }
+    let way = Protection::along(bucket, key.above()).await.or_s3()?;
+    Ok(vec![
+        chmod(&key.names, way[way.len() - 1].new_mode(bucket) & 0o666),
+        set_xattr(&key.names, GRANTS_ATTRIBUTE, None),
+    ])
 }

@@ -269,9 +269,16 @@ impl Bucket {
 
     async fn describe(&self, attributes: Attributes) -> Result<Object> {
         let record = match self.store.records.of_one(self.client(), &attributes).await {
-// A grant for its name no longer reaches a file that was replaced.
-Err(error) if error.code == ErrorCode::AccessDenied && may_read(&attributes) && attributes.uid != self.visitor.identity.uid => return Err(ErrorCode::StaleInode.into()),
-record => record?, };
+            // A grant for its name no longer reaches a file that was replaced.
+            Err(error)
+                if error.code == ErrorCode::AccessDenied
+                    && may_read(&attributes)
+                    && attributes.uid != self.visitor.identity.uid =>
+            {
+                return Err(ErrorCode::StaleInode.into());
+            }
+            record => record?,
+        };
         // A directory is an object only if somebody has put it.
         let record = record
             .or_else(|| attributes.file.as_ref().map(|_| Arc::default()))

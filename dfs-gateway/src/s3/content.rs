@@ -73,7 +73,7 @@ async fn compared(bucket: &Bucket, object: &Object, cipher: Option<Cipher>) -> R
         source.cipher = cipher;
         has_etag(&source, size, &record.digests).await
     };
-    let task = dfs_tasks::spawn(async move { verdict.get_or_try_init(|| compare).await.copied() });
+    let task = dfs_tasks::spawn(async move { verdict.get_or_try_init(|| Box::pin(compare)).await.copied() });
     task.await.map_err(|_| ErrorCode::Internal)?
 }
 

@@ -135,7 +135,8 @@ pub(super) async fn set_policy(bucket: &Bucket, name: &str, text: Option<&str>) 
         .map(|text| policy::compile(name, text))
         .transpose()?
         .unwrap_or_default();
-    check_sharing(bucket).await?; check_users(bucket, &wanted).await?;
+    check_sharing(bucket).await?;
+    check_users(bucket, &wanted).await?;
     change(bucket, &|found, block| {
         check_block(
             block

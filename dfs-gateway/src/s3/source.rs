@@ -1,22 +1,22 @@
 //! Reads a file for a download or a copy, in bounded memory.
 
-use std::ops::{Range};
-use std::sync::{Arc};
+use std::ops::Range;
+use std::sync::Arc;
 
-use bytes::{Bytes};
-use dfs_client::{OpenMode};
-use dfs_client::staged::{Staged};
-use dfs_common::{ErrorCode, FileHandleId, InodeId, Result};
-use dfs_common::units::{MAX_IO_SIZE_BYTES};
+use bytes::Bytes;
+use dfs_client::OpenMode;
+use dfs_client::staged::Staged;
+use dfs_common::units::MAX_IO_SIZE_BYTES;
 use dfs_common::wire::namespace::{Attributes, Caller};
-use futures_util::{stream};
-use s3s::dto::{StreamingBlob};
+use dfs_common::{ErrorCode, FileHandleId, InodeId, Result};
+use futures_util::stream;
+use s3s::dto::StreamingBlob;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::edge::{Visitor};
-use crate::edge::pace::{Pace, in_turn};
-use super::customer::{Cipher};
+use super::customer::Cipher;
 use super::transfer::{CALLER, Digester, TRANSFER_BYTES};
+use crate::edge::Visitor;
+use crate::edge::pace::{Pace, in_turn};
 
 /// What is read at a time without a lane, and all that a connection ever has.
 const SMALL_BYTES: usize = 64 << 10;
@@ -77,8 +77,12 @@ impl Source {
         };
         let size = (piece - range.start % piece).min(range.end - range.start);
         let read = self.visitor.client.read(self.handle, range.start, size as u32);
-let is_short = range.start == 0 && size == range.end;
-let mut bytes = if pace.has_lane() || is_short { read.await? } else { in_turn(&self.visitor.turns, read).await? };
+        let is_short = range.start == 0 && size == range.end;
+        let mut bytes = if pace.has_lane() || is_short {
+            read.await?
+        } else {
+            in_turn(&self.visitor.turns, read).await?
+        };
         if let Some(cipher) = &self.cipher {
             bytes = cipher.apply(range.start, &bytes)?;
         }

@@ -1,24 +1,24 @@
 //! Receives a body into a file, in bounded memory.
 
-use base64::{Engine};
-use base64::engine::general_purpose::{STANDARD};
-use bytes::{Bytes};
-use dfs_client::staged::{Staged};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use dfs_client::staged::Staged;
+use dfs_common::wire::namespace::Caller;
 use dfs_common::{ErrorCode, Result};
-use dfs_common::wire::namespace::{Caller};
-use futures_util::{StreamExt};
-use hyper::{HeaderMap};
+use futures_util::StreamExt;
+use hyper::HeaderMap;
 use md5::{Digest, Md5};
+use s3s::dto::StreamingBlob;
 use s3s::{S3Error, S3Request, S3Result, s3_error};
-use s3s::dto::{StreamingBlob};
 
-use crate::body::{Trailers, UnknownLength, self};
-use crate::edge::{Visitor};
-use crate::edge::pace::{Pace, in_turn};
 use super::checksum::{Algorithm, Hasher};
-use super::customer::{Cipher};
-use super::error::{OrS3};
-use super::record::{Digests};
+use super::customer::Cipher;
+use super::error::OrS3;
+use super::record::Digests;
+use crate::body::{self, Trailers, UnknownLength};
+use crate::edge::Visitor;
+use crate::edge::pace::{Pace, in_turn};
 
 /// The memory of a transfer without a lane.
 pub(crate) const TRANSFER_BYTES: u64 = 128 << 10;

@@ -176,6 +176,32 @@ def grants_hold_on_a_users_mount():
 
 
 @case
+def a_grantee_writes_files_that_only_their_owner_could():
+    bucket = Bucket.new("shared/old", "box/old", ACL="private")
+    bucket.allow(("bob", "get", "shared/*"), ("bob", "put", "shared/*"), ("bob", "put", "box/*"))
+    settle()
+    for key, mode in ("shared/read-only", 0o444), ("box/new", 0o644):
+        with open(os.open(Path("bob", bucket.name, key), os.O_CREAT | os.O_WRONLY, mode), "wb") as file:
+            file.write(b"new")
+        expect(bucket.read(key), b"new")
+    expect(on_mount(os.open, Path("bob", bucket.name, "box/old"), os.O_WRONLY), DENIED)
+
+
+@case
+def only_an_explicit_private_excludes_from_a_policy():
+    bucket = Bucket.new("file", ACL="private")
+    bucket.allow(("*", "get"))
+    reported = bucket.get_object_acl(Key="file")
+    for change, wanted in (
+        ({"AccessControlPolicy": {name: reported[name] for name in ("Owner", "Grants")}}, b"file"),
+        ({"ACL": "private"}, DENIED),
+        ({"ACL": "bucket-owner-full-control"}, b"file"),
+    ):
+        bucket.put_object_acl(Key="file", **change)
+        expect(bucket.by(ANONYMOUS).read("file"), wanted)
+
+
+@case
 def snapshots_are_never_public():
     bucket = Bucket("volume")
     dfs("volume", "create", bucket.path, "--owner", "alice")
@@ -198,7 +224,7 @@ def every_way_to_write_takes_an_acl():
     source = f"{Bucket.new('file').name}/file"
     for acl, users in {**readers, "bucket-owner-full-control": []}.items():
         bucket = Bucket.new("later", "overwritten", **({} if acl == "private" else {"ACL": "private"}))
-        expect(code(bucket.put_object_acl, Key="later", ACL=acl), "ok" if acl in readers else "NotImplemented")
+        bucket.put_object_acl(Key="later", ACL=acl)
         bucket.put("overwritten", ACL=acl)
         bucket.put("deep/put", ACL=acl)
         bucket.put_in_parts("parts", ACL=acl)

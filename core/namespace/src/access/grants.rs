@@ -74,8 +74,14 @@ impl<V: View> Checker<'_, V> {
             }
         }
         // Only their modes protect unfinished uploads.
-if row.is_directory() && here.trails.iter().any(|it| it.passes_modes) && let Some(uploads) = standing::uploads_of(row.uid) && self.view.entry(parent, &uploads)? == Some(inode) { here.trails.retain(|it| !it.passes_modes); }
-if let Some(stored) = self.xattr(inode, row, GRANTS_ATTRIBUTE)? {
+        if row.is_directory()
+            && here.trails.iter().any(|it| it.passes_modes)
+            && let Some(uploads) = standing::uploads_of(row.uid)
+            && self.view.entry(parent, &uploads)? == Some(inode)
+        {
+            here.trails.retain(|it| !it.passes_modes);
+        }
+        if let Some(stored) = self.xattr(inode, row, GRANTS_ATTRIBUTE)? {
             here.nested += 1;
             let grants = if here.nested > NESTED_MAX {
                 Grants::private()
@@ -151,9 +157,12 @@ if let Some(stored) = self.xattr(inode, row, GRANTS_ATTRIBUTE)? {
     }
 
     /// As always, bits do not limit the owner, who may have created the file without them.
-fn may_replace(&self, standing: &Standing, row: &InodeRow) -> bool { standing.may_write(row) || !row.is_directory() && self.owns(row) && standing.giving(Actions::PUT).next().is_some() }
+    fn may_replace(&self, standing: &Standing, row: &InodeRow) -> bool {
+        standing.may_write(row)
+            || !row.is_directory() && self.owns(row) && standing.giving(Actions::PUT).next().is_some()
+    }
 
-/// What grants let `open(2)` do.
+    /// What grants let `open(2)` do.
     pub(super) fn granted_rights(&self, inode: InodeId, row: &InodeRow) -> OpResult<Rights> {
         let standing = if self.has_grants()? {
             self.standing(inode)?
@@ -161,9 +170,11 @@ fn may_replace(&self, standing: &Standing, row: &InodeRow) -> bool { standing.ma
             Standing::default()
         };
         let read = standing.may_read(row);
-// Storage nodes let a writer read, so `put` alone can replace a file, but not open it.
-let write = self.may_replace(&standing, row) && (read || row.is_directory() || self.owns(row));
-let rights = Rights { read, write,
+        // Storage nodes let a writer read, so `put` alone can replace a file, but not open it.
+        let write = self.may_replace(&standing, row) && (read || row.is_directory() || self.owns(row));
+        let rights = Rights {
+            read,
+            write,
             execute: row.is_directory() && !standing.trails.is_empty(),
             uid: self.user.uid,
             gid: self.user.gid,
@@ -224,8 +235,11 @@ let rights = Rights { read, write,
         let Some(row) = self.view.row(inode)? else {
             return Ok(false);
         };
-        let rights = Rights { write: !row.is_directory() && self.may_replace(&self.standing(inode)?, &row), ..Rights::default() };
-Ok(self.both(inode, &row, rights, Permissions::ALL)?.write)
+        let rights = Rights {
+            write: !row.is_directory() && self.may_replace(&self.standing(inode)?, &row),
+            ..Rights::default()
+        };
+        Ok(self.both(inode, &row, rights, Permissions::ALL)?.write)
     }
 
     pub(super) fn grants_put(&self, parent: InodeId, name: &ValidName) -> OpResult<bool> {
@@ -275,18 +289,26 @@ Ok(self.both(inode, &row, rights, Permissions::ALL)?.write)
             return Ok(false);
         }
         let row = self.view.inode(inode)?;
-        if set.mode.is_some_and(|mode| mode & !row.mode & 0o077 != 0) { self.may_open_up(inode, &row)?; }
-Ok(set.mode.is_none_or(|mode| self.owns(&row) && mode & SET_ID == 0))
+        if set.mode.is_some_and(|mode| mode & !row.mode & 0o077 != 0) {
+            self.may_open_up(inode, &row)?;
+        }
+        Ok(set.mode.is_none_or(|mode| self.owns(&row) && mode & SET_ID == 0))
     }
 
     pub(super) fn grants_change(&self, op: &NamespaceOp) -> OpResult<bool> {
         Ok(match op {
             NamespaceOp::Create { parent, name, mode, .. } => {
                 let is_granted = mode.mode & SET_ID == 0 && self.grants_put(*parent, name)?;
-// Its creator has yet to write it, and keeps it if only its owner could.
-let here = self.standing(*parent)?;
-if mode.masked() & 0o200 == 0 || !here.toward(Actions::GET).any(|it| it.concerns(name) && it.admits_file()) { self.route.set(Route::Grant); }
-is_granted
+                // Its creator has yet to write it, and keeps it if only its owner could.
+                let here = self.standing(*parent)?;
+                if mode.masked() & 0o200 == 0
+                    || !here
+                        .toward(Actions::GET)
+                        .any(|it| it.concerns(name) && it.admits_file())
+                {
+                    self.route.set(Route::Grant);
+                }
+                is_granted
             }
             NamespaceOp::CreateUnnamed { parent, mode, .. } => {
                 mode.mode & SET_ID == 0 && self.standing(*parent)?.toward(Actions::PUT).any(|it| it.may_write)
@@ -354,8 +376,8 @@ is_granted
         }
         let only_blocks = |it: &Grants| !it.opens() && !it.marks.contains(&Mark::Private);
         // No user owns a bucket of root. A sticky directory has the buckets of others.
-let is_settable = self.owns(&row) || row.uid == 0 && row.mode & standing::STICKY == 0;
-if is_settable && only_blocks(&before) && only_blocks(&after) {
+        let is_settable = self.owns(&row) || row.uid == 0 && row.mode & standing::STICKY == 0;
+        if is_settable && only_blocks(&before) && only_blocks(&after) {
             self.need(what, inode, Some(|it| it.write), Permissions::WRITE)
         } else if after.widens(&before) {
             self.need_owner(what, inode, Permissions::SHARE)?;

@@ -210,4 +210,6 @@ pub(super) fn whole(row: &InodeRow, actions: Actions) -> Trail {
     }
 }
 
-pub(super) fn uploads_of(uid: u32) -> Option<ValidName> { ValidName::new(format!("{UPLOADS}{uid}").as_str()).ok() }
+pub(super) fn uploads_of(uid: u32) -> Option<ValidName> {
+    ValidName::new(format!("{UPLOADS}{uid}").as_str()).ok()
+}

@@ -331,10 +331,18 @@ impl Completion {
             digests: self.digests.clone(),
             ..self.upload.description.record.clone()
         };
-        let parse = |text: &Option<String>| text.as_ref().map(|it| s3s::dto::ETagCondition::parse_http_header(it.as_bytes())).transpose().map_err(|_| s3_error!(InvalidArgument, "A condition of the upload is not an ETag"));
-let first = &self.upload.description.conditions;
-let first = (parse(&first[0])?, parse(&first[1])?);
-let (if_match, if_none_match) = (self.input.if_match.as_ref().or(first.0.as_ref()), self.input.if_none_match.as_ref().or(first.1.as_ref()));
+        let parse = |text: &Option<String>| {
+            text.as_ref()
+                .map(|it| s3s::dto::ETagCondition::parse_http_header(it.as_bytes()))
+                .transpose()
+                .map_err(|_| s3_error!(InvalidArgument, "A condition of the upload is not an ETag"))
+        };
+        let first = &self.upload.description.conditions;
+        let first = (parse(&first[0])?, parse(&first[1])?);
+        let (if_match, if_none_match) = (
+            self.input.if_match.as_ref().or(first.0.as_ref()),
+            self.input.if_none_match.as_ref().or(first.1.as_ref()),
+        );
         let mut what = Publication {
             if_match,
             if_none_match,

@@ -92,7 +92,9 @@ pub(super) async fn create(
         },
         algorithm,
         is_combined,
-        acl: Canned::of_request(&request.headers)?, conditions: ["if-match", "if-none-match"].map(|name| Some(request.headers.get(name)?.to_str().unwrap_or_default().to_owned())),
+        acl: Canned::of_request(&request.headers)?,
+        conditions: ["if-match", "if-none-match"]
+            .map(|name| Some(request.headers.get(name)?.to_str().unwrap_or_default().to_owned())),
     };
     Exposure::of_request(bucket, &key, &request.headers).await?;
     // Whoever may not write there is told before any part is sent.

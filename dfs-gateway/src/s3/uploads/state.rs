@@ -44,9 +44,9 @@ pub(super) struct Description {
     pub(super) is_combined: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) acl: Option<Canned>,
-/// `If-Match` and `If-None-Match`, which some clients send only when they begin.
-#[serde(default)]
-pub(super) conditions: [Option<String>; 2],
+    /// `If-Match` and `If-None-Match`, which some clients send only when they begin.
+    #[serde(default)]
+    pub(super) conditions: [Option<String>; 2],
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

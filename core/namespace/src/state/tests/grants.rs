@@ -104,7 +104,7 @@ fn a_grant_gives_its_actions_on_its_path_and_nothing_else() {
             };
             assert_eq!(bob.read(names).is_ok(), given == "list");
             let new = bob.create(directory, "new");
-assert_eq!(new.is_ok_and(|it| it.rights.unwrap().write), given == "put");
+            assert_eq!(new.is_ok_and(|it| it.rights.unwrap().write), given == "put");
             assert_eq!(bob.unlink(directory, "file").is_ok(), given == "delete");
         }
         for name in ["other", "missing"] {
@@ -161,9 +161,13 @@ fn nobody_grants_the_files_of_others() {
 fn a_grantee_creates_for_the_owner_and_changes_no_settings() {
     let mut scene = Scene::with("user:bob=get,list,put,delete:/");
     let bucket = scene.bucket;
-    let mkdir = NamespaceOp::Mkdir { parent: bucket, name: crate::testing::name("new"), mode: 0o777.into() };
-let new = scene.by(scene.bob).entry(mkdir).unwrap();
-assert_eq!((new.uid, new.mode), (5_000, 0o755));
+    let mkdir = NamespaceOp::Mkdir {
+        parent: bucket,
+        name: crate::testing::name("new"),
+        mode: 0o777.into(),
+    };
+    let new = scene.by(scene.bob).entry(mkdir).unwrap();
+    assert_eq!((new.uid, new.mode), (5_000, 0o755));
     for (name, text) in [
         (GRANTS_ATTRIBUTE, "anyone=get"),
         (LIFECYCLE_ATTRIBUTE, "bob\n"),
@@ -210,14 +214,31 @@ fn grants_wait_for_protocol_37() {
 }
 
 #[test]
-fn no_user_blocks_the_buckets_of_others() { let mut scene = Scene::new(37);
-attributes(&mut scene.bench, InodeId::ROOT, SetAttributes { uid: Some(0), ..owned(0o1777) }).unwrap();
-attributes(&mut scene.bench, scene.bucket, owned(0o777)).unwrap();
-for inode in [InodeId::ROOT, scene.bucket] { assert_eq!(scene.set(scene.bob, inode, GRANTS_ATTRIBUTE, "no-public-acls"), Err(ErrorCode::NotPermitted)); } }
+fn no_user_blocks_the_buckets_of_others() {
+    let mut scene = Scene::new(37);
+    attributes(
+        &mut scene.bench,
+        InodeId::ROOT,
+        SetAttributes {
+            uid: Some(0),
+            ..owned(0o1777)
+        },
+    )
+    .unwrap();
+    attributes(&mut scene.bench, scene.bucket, owned(0o777)).unwrap();
+    for inode in [InodeId::ROOT, scene.bucket] {
+        assert_eq!(
+            scene.set(scene.bob, inode, GRANTS_ATTRIBUTE, "no-public-acls"),
+            Err(ErrorCode::NotPermitted)
+        );
+    }
+}
 
 #[test]
-fn no_grant_opens_unfinished_uploads() { let mut scene = Scene::with("anyone=get:/\npast-modes");
-let uploads = scene.bench.mkdir(scene.bucket, ".dfs-uploads-5000").unwrap().inode;
-let part = scene.bench.create(uploads, "data").unwrap().inode;
-attributes(&mut scene.bench, uploads, owned(0o700)).unwrap();
-assert_eq!(scene.data(part), (false, false)); }
+fn no_grant_opens_unfinished_uploads() {
+    let mut scene = Scene::with("anyone=get:/\npast-modes");
+    let uploads = scene.bench.mkdir(scene.bucket, ".dfs-uploads-5000").unwrap().inode;
+    let part = scene.bench.create(uploads, "data").unwrap().inode;
+    attributes(&mut scene.bench, uploads, owned(0o700)).unwrap();
+    assert_eq!(scene.data(part), (false, false));
+}
