@@ -192,8 +192,8 @@ impl Mark {
 pub struct Grants {
     pub entries: BTreeSet<Grant>,
     pub marks: BTreeSet<Mark>,
-    /// Unless it is 0, a user can store it only in place of the one before. So of two changes at the
-    /// same time, none brings back what the other has revoked.
+    /// Unless it is 0, a user can store it only in place of the one before. So of two changes at
+    /// the same time, none brings back what the other has revoked.
     pub revision: u64,
 }
 

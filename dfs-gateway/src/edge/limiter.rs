@@ -13,8 +13,8 @@ use tokio::time::Instant;
 
 /// A loan ends after this time, so that a new limit counts and no gateway saves up a second burst.
 const LOAN_LASTS: Duration = Duration::from_secs(1);
-/// How long a request waits for its turn. SDKs give up after a few refusals, but wait far longer for
-/// an answer.
+/// How long a request waits for its turn. SDKs give up after a few refusals, but wait far longer
+/// for an answer.
 const WAIT_MAX_SECONDS: u32 = 10;
 const LEADER_WAIT: Duration = Duration::from_millis(150);
 /// How long the gateway keeps to its share before it asks for a leader again.

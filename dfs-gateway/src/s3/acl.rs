@@ -340,8 +340,8 @@ pub(super) async fn set_of_object(
     Err(keeps_changing())
 }
 
-/// Whether only a policy can open the object. s3cmd writes the ACL of each copy back, which must not
-/// exclude it from that policy.
+/// Whether only a policy can open the object. s3cmd writes the ACL of each copy back, which must
+/// not exclude it from that policy.
 async fn is_owner_only(bucket: &Bucket, object: &Object) -> S3Result<bool> {
     let both = Protection::of_all(bucket, &[bucket.inode, object.attributes.inode])
         .await

@@ -148,7 +148,8 @@ impl Bucket {
     pub(super) async fn open(&self, name: &str) -> S3Result<Self> {
         let (directories, root) = (&self.store.directories, self.store.settings.root);
         let name = ValidName::new(name).map_err(|_| s3_error!(InvalidBucketName))?;
-        // Names of buckets are no secret in S3, and the group shows an anonymous caller no missing ones.
+        // Names of buckets are no secret in S3, and the group shows an anonymous caller no missing
+        // ones.
         let client = if self.visitor.identity.is_anonymous() {
             &self.visitor.host
         } else {

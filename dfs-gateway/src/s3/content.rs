@@ -55,10 +55,9 @@ fn evident(object: &Object, cipher: Option<&Cipher>) -> Option<bool> {
     match is_later {
         _ if record.written.is_some_and(|(size, _)| size != object.size()) => Some(false),
         _ if !has_hash => Some(cipher.is_none() && is_copy && is_later != Some(true)),
-        _ if object.size() <= ALWAYS_COMPARED_BYTES => None,
-        Some(false) if is_copy => Some(true),
+        _ if cipher.is_some() || object.size() <= ALWAYS_COMPARED_BYTES => None,
         Some(true) if is_copy => None,
-        _ => cipher.is_none().then_some(is_copy),
+        _ => Some(is_copy),
     }
 }
 

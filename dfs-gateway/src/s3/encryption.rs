@@ -76,8 +76,8 @@ impl CipherContext {
         Ok(this)
     }
 
-    /// Of an object whose content or attributes are read. Fails without the right key. If a mount has
-    /// changed the content, the object loses what described it.
+    /// Of an object whose content or attributes are read. Fails without the right key. If a mount
+    /// has changed the content, the object loses what described it.
     pub(super) async fn read(
         bucket: &Bucket,
         object: &mut Object,

@@ -94,8 +94,8 @@ pub(super) struct Record {
     pub(super) tags: BTreeMap<String, String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) encryption: Option<Encryption>,
-    /// The size of the content, and the time of its upload in seconds. They tell a copy of the file,
-    /// which has another stamp, from other content.
+    /// The size of the content, and the time of its upload in seconds. They tell a copy of the
+    /// file, which has another stamp, from other content.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) written: Option<(u64, i64)>,
     /// The attribute cannot be read, so nobody knows whether the file is under a customer's key.

@@ -67,7 +67,8 @@ pub(super) fn mark(bucket: &Bucket, grants: &mut Grants, block: &Block) {
     grants.marks.extend(marks.iter().filter(|it| it.1).map(|it| it.0));
 }
 
-/// Its commit fails with `ConditionFailed` if the bucket's grants have changed since they were read.
+/// Its commit fails with `ConditionFailed` if the bucket's grants have changed since they were
+/// read.
 pub(super) fn store(mut grants: Grants) -> S3Result<Step> {
     grants.revision = grants.revision.wrapping_add(1);
     let value = grants.value().unwrap_or_default();

@@ -20,7 +20,8 @@ use crate::edge::pace::{Pace, in_turn};
 
 /// What is read at a time without a lane, and all that a connection ever has.
 const SMALL_BYTES: usize = 64 << 10;
-/// Bytes a second from which a download gets a lane. Below that, its read-ahead would expire unused.
+/// Bytes a second from which a download gets a lane. Below that, its read-ahead would expire
+/// unused.
 const FAST: u32 = 16 << 20;
 
 /// A file that is open for reading.

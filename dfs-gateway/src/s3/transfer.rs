@@ -44,8 +44,8 @@ pub(super) struct Digester {
 }
 
 impl Digester {
-    /// Passes and writes the pieces. Many are hashed on another thread, since one serves all requests
-    /// of a small machine.
+    /// Passes and writes the pieces. Many are hashed on another thread, since one serves all
+    /// requests of a small machine.
     async fn store(mut self: Box<Self>, pieces: Vec<Bytes>, mut staged: Option<&mut Staged>) -> Result<Box<Self>> {
         let is_long = pieces.iter().map(Bytes::len).sum::<usize>() >= BATCH_BYTES[1];
         let pass = move || {
