@@ -305,10 +305,14 @@ class History:
                 file.write(content)
 
         for key, path in self.pick_on_mount(user, bucket, KEYS):
-            may = bucket.may_put(user, key) or (key in bucket.nodes and bucket.ordinary(user, key, W))
+            old, gets = bucket.nodes.get(key), bucket.granted(user, "get", key)
+            may = bucket.may_put(user, key)
+            if old:
+                may = bucket.ordinary(user, key, W) or (may and (gets or old.owner == user))
             content = self.new_content()
             if self.attempt(verdict(may), call, path, content):
                 node = bucket.create(user, key)
+                node.owner = node.owner if old or gets else user
                 node.content, node.metadata = (node.content if open_mode == "ab" else b"") + content, {}
 
     def append(self, user, bucket):
