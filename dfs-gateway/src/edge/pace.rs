@@ -1,7 +1,7 @@
 //! Tells fast transfers from slow ones. A fast one gets one of a few *lanes*, and with it several
 //! MiB of buffers. All others move one small piece at a time, so there can be thousands.
 //!
-//! Invariant: no client keeps a lane while it makes the gateway wait for over [`CREDIT_MAX`].
+//! Invariant: clients that stall for over [`CREDIT_MAX`] leave [`RESERVED_LANES`] to the others.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +10,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 
 const TURN: Duration = Duration::from_millis(10);
+const RESERVED_LANES: usize = 12;
 const CREDIT_MAX: Duration = Duration::from_millis(500);
 /// A download earns this with more bytes than the sockets take in for a client that reads nothing.
 const CREDIT_FOR_LANE: Duration = Duration::from_millis(40);
@@ -42,6 +43,13 @@ impl Pace {
 
     pub(crate) const fn has_lane(&self) -> bool {
         self.lane.is_some()
+    }
+
+    /// A second lane, which a piece may keep for as long as the client stalls. Only a client that
+    /// has been fast for a while gets one.
+    pub(crate) fn spare_lane(&self) -> Option<OwnedSemaphorePermit> {
+        let is_spare = self.credit > CREDIT_MAX / 2 && self.lanes.available_permits() > RESERVED_LANES;
+        is_spare.then(|| Arc::clone(&self.lanes).try_acquire_owned().ok())?
     }
 
     pub(crate) fn moved(&mut self, bytes: usize) {

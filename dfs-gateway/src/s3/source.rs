@@ -18,7 +18,7 @@ use super::transfer::{CALLER, Digester, TRANSFER_BYTES};
 use crate::edge::Visitor;
 use crate::edge::pace::{Pace, in_turn};
 
-/// What is read at a time without a lane, and all that a connection ever has.
+/// What is read at a time without a lane.
 const SMALL_BYTES: usize = 64 << 10;
 /// Bytes a second from which a download gets a lane. Below that, its read-ahead would expire
 /// unused.
@@ -128,15 +128,19 @@ impl Source {
             if read.is_empty() {
                 read = self.read(&mut range, pace).await?;
             }
+            let spare = pace.spare_lane();
             // A copy, so that a client that stalls keeps no more than this.
-            let bytes = if pace.has_lane() {
+            let bytes = if pace.has_lane() && spare.is_none() {
                 Bytes::copy_from_slice(&read.split_to(read.len().min(SMALL_BYTES)))
             } else {
                 std::mem::take(&mut read)
             };
             let (length, (guard, mut sent)) = (bytes.len(), oneshot::channel::<()>());
             if sender
-                .send(Ok(Bytes::from_owner(GuardedBytes { bytes, _guard: guard })))
+                .send(Ok(Bytes::from_owner(GuardedBytes {
+                    bytes,
+                    _guard: (guard, spare),
+                })))
                 .await
                 .is_err()
             {
