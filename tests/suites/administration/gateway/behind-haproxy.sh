@@ -12,6 +12,8 @@ sed -E "s/bind :8080/bind ${FRONT#*//}/; s/10.0.0.1:9000/${ONE#*//}/; s/10.0.0.2
 haproxy -db -f haproxy.cfg > haproxy.log 2>&1 &
 soon curl -fs "$FRONT/_dfs/ready"
 mkdir -p tree/sub; seq 5000000 > tree/sub/numbers; for n in {1..200}; do echo "$n" > "tree/file $n"; done
+# rclone 1.60 does not start if this is set.
+unset AWS_CA_BUNDLE
 export RCLONE_S3_PROVIDER=Other RCLONE_S3_ENV_AUTH=true RCLONE_S3_ENDPOINT=$FRONT RESTIC_PASSWORD=secret
 rclone -q sync tree :s3:synced; rclone -q check tree :s3:synced; diff -r tree "$M/synced"
 export RESTIC_REPOSITORY=s3:$FRONT/restic
