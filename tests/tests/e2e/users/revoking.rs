@@ -23,17 +23,20 @@ fn a_disabled_user_is_refused_everywhere_within_a_second() {
     let mut longest = Duration::ZERO;
     for _ in 0..5 {
         let it = Hostile::new(&cluster, &credentials);
-        let capability = it.meta(&MetaRequest::Capability {
-            session: it.session,
-            inode,
-        });
-        let Ok(MetaResponse::Capability(capability)) = capability else {
-            panic!("{capability:?}")
-        };
-        it.storage(&StorageRequest::Present(vec![capability]), &[]).unwrap();
         let epoch = it.epoch();
-        it.read_blocks(epoch, capability.data, it.session)
-            .expect("a capability counts");
+        let read = || -> Result<_, ErrorCode> {
+            let capability = it.meta(&MetaRequest::Capability {
+                session: it.session,
+                inode,
+            });
+            let Ok(MetaResponse::Capability(capability)) = capability else {
+                panic!("{capability:?}")
+            };
+            it.storage(&StorageRequest::Present(vec![capability]), &[])?;
+            it.read_blocks(epoch, capability.data, it.session).map(|()| capability)
+        };
+        // Enabling the user ends all capabilities once more, a moment later.
+        let capability = read().or_else(|_| read()).expect("a capability counts");
         let begun = Instant::now();
         let _ = cluster.admin(&["user", "disable", "alice"]).expect_ok("user disable");
         let after = it.read_blocks(epoch, capability.data, it.session).unwrap_err();
