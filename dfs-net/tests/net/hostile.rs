@@ -183,8 +183,6 @@ async fn who_does_not_read_his_answers_fills_no_servers_memory() {
 /// Passes a caller's packets on to the server, and of the answers only the requests to prove the
 /// address. So every handshake stalls. Returns how many the server begins within `time` of the
 /// first one's request. A slow machine may take longer than that to begin any.
-///
-/// The caller gives up after a while and says so. That is not passed on, since it frees a place.
 async fn stall(relay: &tokio::net::UdpSocket, server: SocketAddr, time: Duration) -> std::io::Result<usize> {
     let (mut packet, mut caller, mut begun) = (vec![0; 65_536], None, HashSet::new());
     let mut end = tokio::time::Instant::now() + Duration::from_secs(10);
@@ -226,19 +224,26 @@ async fn a_stranger_who_proves_an_address_and_then_stalls_gets_few_places() {
     let address = server.local_address();
     tokio::spawn(async move { server.serve(Arc::new(Echo), CancellationToken::new()).await });
     let client = authority.issue(NodeName::new(Role::Client, 1)).unwrap();
-    let ask = |peer: dfs_net::Peer| async move {
-        let answer = peer.call::<_, u32>(Lane::Bulk, &1_u32, &[], Duration::from_secs(2));
-        answer.await.map(|(answer, _)| answer)
-    };
+
     let relay = tokio::net::UdpSocket::bind("127.0.0.2:0").await.unwrap();
-    let stranger = Endpoint::bind(&client, local).await.unwrap();
-    for number in 0..300 {
-        let peer = stranger.peer(NodeName::new(Role::Storage, number), relay.local_addr().unwrap());
-        tokio::spawn(ask(peer));
-    }
+    // Our own endpoint would give up after a while and say so, which frees a place.
+    let config = QuicClientConfig::try_from(tls::client_config(&client, ALPN).unwrap()).unwrap();
+    let mut config = quinn::ClientConfig::new(Arc::new(config));
+    let mut transport = quinn::TransportConfig::default();
+    transport.initial_rtt(Duration::from_millis(5));
+    config.transport_config(Arc::new(transport));
+    let stranger = quinn::Endpoint::client(local).unwrap();
+    let connect = |_| {
+        stranger
+            .connect_with(config.clone(), relay.local_addr().unwrap(), "storage-1.dfs")
+            .unwrap()
+    };
+    let _stalled: Vec<_> = (0..300).map(connect).collect();
     // No handshake times out within this time.
     let begun = stall(&relay, address, Duration::from_millis(600)).await.unwrap();
     assert!((1..=40).contains(&begun), "{begun} handshakes");
     let honest = Endpoint::bind(&client, local).await.unwrap();
-    assert_eq!(ask(honest.peer(name, address)).await.unwrap(), 7);
+    let peer = honest.peer(name, address);
+    let answer = peer.call::<_, u32>(Lane::Bulk, &1_u32, &[], Duration::from_secs(2));
+    assert_eq!(answer.await.unwrap().0, 7);
 }
