@@ -11,18 +11,11 @@ use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, percent_decode_str,
 use s3s::path::{ParseS3PathError, check_bucket_name, parse_virtual_hosted_style};
 use s3s::{Body, S3Result, s3_error};
 
+use crate::s3::STORED_HEADERS;
 use crate::s3::access::HiddenHeaders;
 
 pub(super) const QUERY_ESCAPES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 pub(super) const PATH_ESCAPES: &AsciiSet = &QUERY_ESCAPES.remove(b'/');
-const METADATA: [&str; 6] = [
-    "cache-control",
-    "content-disposition",
-    "content-encoding",
-    "content-language",
-    "content-type",
-    "expires",
-];
 /// The JavaScript SDK puts it into presigned URLs, without having seen the body.
 const EMPTY_CRC32: (&str, &str) = ("x-amz-checksum-crc32", "AAAAAA==");
 
@@ -36,7 +29,7 @@ pub(super) fn is_among(name: &str, words: &str) -> bool {
 
 /// Whether objects keep this header.
 fn is_metadata(name: &str) -> bool {
-    name.starts_with("x-amz-meta-") || METADATA.contains(&name)
+    name.starts_with("x-amz-meta-") || STORED_HEADERS.contains(&name)
 }
 
 /// Whether a parameter or a field of this name stands for a header.
@@ -191,7 +184,7 @@ impl Head {
     /// Takes the `response-*` parameters out of the query, since `s3s` accepts only ASCII there.
     pub(super) fn take_overrides(&mut self) -> S3Result<HeaderMap> {
         let mut overrides = HeaderMap::new();
-        for name in METADATA {
+        for name in STORED_HEADERS {
             if let Some(value) = self.query.remove(&format!("response-{name}")) {
                 let value = HeaderValue::from_bytes(value.as_bytes())
                     .map_err(|_| s3_error!(InvalidRequest, "response-{name} has a control character"))?;

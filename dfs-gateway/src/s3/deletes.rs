@@ -171,7 +171,12 @@ async fn commit(bucket: &Bucket, key: &Key, guards: Vec<Guard>, steps: Vec<Step>
         for _ in 0..ATTEMPTS {
             match tidy(&bucket, &path).await {
                 Err(error) if error.code == ErrorCode::ConditionFailed || error.code == ErrorCode::StaleInode => {}
-                _ => break,
+                // The object is gone, so the request has succeeded.
+                Err(error) => {
+                    tracing::debug!(%error, "an empty directory stays");
+                    break;
+                }
+                Ok(()) => break,
             }
         }
         Ok(())

@@ -42,6 +42,7 @@ use self::settings::{CORS, PUBLIC_ACCESS_BLOCK, TAGS};
 
 pub(crate) use self::bucket::{Settings, Store};
 pub(crate) use self::customer::{OF_SOURCE, OWN};
+pub(crate) use self::record::STORED_HEADERS;
 pub(crate) use self::settings::cors_rules;
 
 /// The longest is the list of 10,000 parts with their checksums.

@@ -24,7 +24,7 @@ use super::customer::Sealed;
 pub(super) const RECORD: &[u8] = b"user.s3";
 /// On a directory that exists only because of the keys in it, and goes with the last of them.
 pub(super) const IMPLICIT: &[u8] = b"user.s3.implicit";
-const STORED_HEADERS: [&str; 6] = [
+pub(crate) const STORED_HEADERS: [&str; 6] = [
     "cache-control",
     "content-disposition",
     "content-encoding",
