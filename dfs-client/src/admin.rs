@@ -27,8 +27,10 @@ use bytes::Bytes;
 use dfs_common::chain::ChainInfo;
 use dfs_common::config::ClusterConfig;
 use dfs_common::conflict::ConflictEntry;
+use dfs_common::inline::SealedBlock;
 use dfs_common::units::DATA_OWNERS_MAX;
 use dfs_common::wire::Lane;
+use dfs_common::wire::inline::{InlineAnswer, InlineRequest};
 use dfs_common::wire::lease::LeaseKind;
 use dfs_common::wire::meta::{ClusterStatus, MetaDamage, MetaRequest, MetaResponse, NodeAction, SessionStatus, Update};
 use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceRead, READS_MAX};
@@ -40,12 +42,13 @@ use dfs_common::{
 use dfs_crypto::certificate::Credentials;
 use dfs_net::BoxFuture;
 use parking_lot::Mutex;
+use reason::Reason;
 use tokio::time::Instant;
 
 use crate::conflicts::{self, Paths};
 use crate::leader::{Leader, LeaderSearch};
 use crate::network::{ClientNetwork, Transport, bind};
-use reason::Reason;
+
 pub use retirement::Retirement;
 
 /// The pause between two attempts to reach a node.
@@ -508,12 +511,45 @@ impl AdminClient {
         Ok(all)
     }
 
-    /// The chunks of a file, and the chains that store them.
+    /// `None`: the file has moved to its chain.
+    pub(crate) async fn inline_block(&self, inode: InodeId) -> Result<Option<SealedBlock>> {
+        match self
+            .ask(
+                &MetaRequest::Inline(SessionId::SYSTEM, InlineRequest::Block(inode)),
+                "an inline file",
+            )
+            .await?
+        {
+            MetaResponse::Inline(InlineAnswer::Block(block)) => Ok(block),
+            _ => Err(mismatch("metadata server")),
+        }
+    }
+
+    /// The longest new file that the volume keeps in the metadata now.
+    pub async fn inline_limit(&self, volume: dfs_common::VolumeId) -> Result<u32> {
+        match self
+            .ask(
+                &MetaRequest::Inline(SessionId::SYSTEM, InlineRequest::Limit(volume)),
+                "the limit of inline files",
+            )
+            .await
+        {
+            Ok(MetaResponse::Inline(InlineAnswer::Limit(bytes))) => Ok(bytes),
+            Err(error) if error.code == dfs_common::ErrorCode::BadMessage => Ok(0),
+            Err(error) => Err(error),
+            Ok(_) => Err(mismatch("metadata server")),
+        }
+    }
+
+    /// The chunks of a file, and the chains that store them. An inline file has none.
     pub async fn locate(&self, attributes: &Attributes) -> Result<Vec<ChunkPlace>> {
         let file = attributes
             .file
             .as_ref()
             .ok_or_else(|| Reason::NotRegular(attributes.inode))?;
+        if file.placement.is_in_metadata() {
+            return Ok(Vec::new());
+        }
         let table = self.table().await?;
         let chunks = attributes
             .length_bytes

@@ -171,6 +171,15 @@ impl Keys {
         Ok(NewKey { volume, data, wrapped })
     }
 
+    /// The cipher for a key of [`Self::for_unnumbered`]. `None`: its version was dropped meanwhile.
+    pub(crate) fn cipher_of_new(&self, key: &NewKey, data: DataId) -> Option<BlockCipher> {
+        self.known
+            .lock()
+            .ring
+            .file_cipher(self.binding(key.volume, data), &key.wrapped)
+            .ok()
+    }
+
     fn new_key(&self, session: SessionId, binding: KeyBinding) -> Result<WrappedKey> {
         let mut known = self.known.lock();
         if self.service.is_some() {

@@ -65,6 +65,7 @@ pub mod fs;
 mod gateway;
 #[doc(hidden)]
 pub mod handover;
+mod inline;
 mod kernel;
 mod keys;
 mod leader;

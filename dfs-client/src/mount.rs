@@ -2,6 +2,7 @@
 
 pub(crate) mod allowances;
 pub(crate) mod cached;
+pub(crate) mod inline_limits;
 pub(crate) mod prefetched;
 pub(crate) mod read_ahead;
 pub(crate) mod reason;
@@ -106,6 +107,7 @@ pub(crate) struct Mount {
     pub(crate) background: Mutex<Background>,
     pub(crate) locks: Locks,
     pub(crate) allowances: Allowances,
+    pub(crate) inline_limits: inline_limits::InlineLimits,
     pub(crate) programs: Mutex<Programs>,
     pub(crate) pages: OnceLock<Arc<dyn PageCache>>,
     /// The kernel may still have pages from an earlier program.
@@ -249,6 +251,7 @@ impl Mount {
             background: Mutex::default(),
             locks: Locks::default(),
             allowances: Allowances::default(),
+            inline_limits: inline_limits::InlineLimits::new(),
             programs: Mutex::default(),
             pages: OnceLock::new(),
             inherits_pages: false.into(),

@@ -109,6 +109,9 @@ impl Staged {
         let client = opened.0.clone();
         let (mount, file) = (client.mount(), attributes.file.clone().ok_or(ErrorCode::IsDirectory)?);
         file.layout.check()?;
+        if file.placement.is_in_metadata() {
+            return Err(ErrorCode::NotSupported.into());
+        }
         let (session, versions) = (mount.session.id(), file.versions.sum());
         let cipher = mount.session.cipher(&attributes, &file, mount.deadline()).await?;
         // At ONE, a commit could outlive its data.
@@ -268,6 +271,14 @@ impl Client {
             Staged::new(OpenGuard(client.clone(), attributes.inode), attributes, 0).await
         })
         .await
+    }
+
+    /// A prepared file with this content.
+    pub(crate) async fn stage_whole(&self, caller: Caller, directory: InodeId, content: &[u8]) -> Result<Staged> {
+        let mut staged = self.stage(caller, directory).await?;
+        staged.write(content).await?;
+        staged.prepare().await?;
+        Ok(staged)
     }
 
     /// Writes into an existing file from the start of a block on. The caller must know that nobody

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use dfs_common::inline::Placement;
 use dfs_common::units::{BLOCK_SIZE_BYTES, MAX_IO_SIZE_BYTES, SEAL_SIZE_BYTES};
 use dfs_common::wire::namespace::{Attributes, FileAttributes};
 use dfs_common::wire::storage::{BlockRun, StorageRequest, StorageResponse};
@@ -23,6 +24,7 @@ use tokio::time::Instant;
 
 use crate::admin::{AdminClient, ChunkPlace, mismatch};
 use crate::chunks::StoredData;
+use crate::data::inline::open_inline;
 use crate::data::reader::open;
 use crate::keys::Keys;
 
@@ -50,12 +52,17 @@ pub struct FileReport {
     pub replicas: BTreeMap<StorageId, ReplicaReport>,
     /// Chunks that were checked on fewer replicas than the chain has members, and why.
     pub missing: Vec<String>,
+    /// The block of an inline file, as the metadata group has it.
+    pub inline: Option<ReplicaReport>,
 }
 
 impl FileReport {
     #[must_use]
     pub fn is_sound(&self) -> bool {
-        self.replicas.values().all(|replica| replica.bad.is_empty())
+        self.replicas
+            .values()
+            .chain(&self.inline)
+            .all(|replica| replica.bad.is_empty())
     }
 
     fn add(&mut self, node: StorageId, chunk: ChunkIndex, found: Result<ReplicaChunk>) {
@@ -125,6 +132,31 @@ impl AdminClient {
             return Ok(report);
         };
         let mut cipher = self.cipher(keys, attributes, file).await?;
+        if file.placement.is_in_metadata() {
+            if let Some(block) = self.inline_block(attributes.inode).await? {
+                let bad: Vec<_> = open_inline(&cipher, &block)
+                    .err()
+                    .map(|error| error.detail)
+                    .into_iter()
+                    .collect();
+                report.inline = Some(ReplicaReport {
+                    chunks: 0,
+                    blocks: bad.is_empty().into(),
+                    bad,
+                });
+                return Ok(report);
+            }
+            let moved = FileAttributes {
+                placement: Placement::Chains,
+                ..file.clone()
+            };
+            places = self
+                .locate(&Attributes {
+                    file: Some(moved),
+                    ..attributes.clone()
+                })
+                .await?;
+        }
         self.verify_data(
             StoredData::own(attributes.inode, file.data, file.layout),
             &cipher,

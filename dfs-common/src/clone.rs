@@ -15,6 +15,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::cut::CutKind;
 use crate::id::{DataId, SnapshotId};
+use crate::inline::Placement;
 use crate::layout::Layout;
 use crate::ranges::ByteRanges;
 use crate::wire::file_key::WrappedKey;
@@ -135,18 +136,27 @@ impl Layers {
 pub struct Backing {
     pub holes: Holes,
     pub layers: Layers,
+    pub placement: Placement,
 }
 
 /// Up to metadata format 21, the byte of flags was a `bool` for the holes.
 const HAS_HOLES: u8 = 1;
 const HAS_LAYERS: u8 = 2;
+/// These stand alone, since an inline file has neither holes nor layers.
+const INLINE: u8 = 4;
+const MOVING: u8 = 8;
 
 /// A [`Backing`] whose parts are elsewhere.
-pub(crate) struct BackingRef<'a>(pub(crate) Holes, pub(crate) &'a Layers);
+pub(crate) struct BackingRef<'a>(pub(crate) Holes, pub(crate) &'a Layers, pub(crate) Placement);
 
 impl Serialize for BackingRef<'_> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let flags = if self.0 == Holes::Possible { HAS_HOLES } else { 0 };
+        let flags = match (self.2, self.0) {
+            (Placement::Inline, _) => return (INLINE,).serialize(to),
+            (Placement::Moving, _) => return (MOVING,).serialize(to),
+            (Placement::Chains, Holes::Possible) => HAS_HOLES,
+            (Placement::Chains, Holes::None) => 0,
+        };
         if self.1.is_empty() {
             return (flags,).serialize(to);
         }
@@ -156,7 +166,7 @@ impl Serialize for BackingRef<'_> {
 
 impl Serialize for Backing {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        BackingRef(self.holes, &self.layers).serialize(to)
+        BackingRef(self.holes, &self.layers, self.placement).serialize(to)
     }
 }
 
@@ -171,11 +181,17 @@ impl<'de> Visitor<'de> for Flagged {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut parts: A) -> Result<Backing, A::Error> {
         let invalid = || de::Error::custom("the flags or layers of a file are invalid");
-        let flags = parts
-            .next_element::<u8>()?
-            .filter(|&flags| flags <= HAS_HOLES | HAS_LAYERS)
-            .ok_or_else(invalid)?;
-        let mut backing = Backing::default();
+        let flags = parts.next_element::<u8>()?.ok_or_else(invalid)?;
+        let placement = match flags {
+            INLINE => Placement::Inline,
+            MOVING => Placement::Moving,
+            _ if flags <= HAS_HOLES | HAS_LAYERS => Placement::Chains,
+            _ => return Err(invalid()),
+        };
+        let mut backing = Backing {
+            placement,
+            ..Backing::default()
+        };
         if flags & HAS_HOLES != 0 {
             backing.holes = Holes::Possible;
         }

@@ -23,6 +23,7 @@ pub mod grants;
 pub mod health;
 pub mod id;
 pub mod id_map;
+pub mod inline;
 pub mod inode_rules;
 pub mod layout;
 pub mod level;

@@ -131,6 +131,13 @@ bugs! {
         ChownLeavesBuffer = "a file gets another owner while its bytes are not counted yet";
         TokenLinksAlone = "a token's mount makes a link without asking";
     }
+    /// Bugs in the move of an inline file to its chain.
+    INLINE {
+        MoveUnsynced = "the row is dropped before the chain's disks have the block";
+        MoveUnconditional = "a late copy of the block replaces what was written after the move";
+        MoveUnannounced = "a purge skips the chain of a file that has begun to move";
+        MovedRowKept = "a reader that opened the file before its move still gets the row";
+    }
     /// Bugs in backups, restores and standbys.
     COPIES {
         BaseOfOtherCluster = "a standby compares the inode numbers of two clusters";

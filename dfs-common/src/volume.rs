@@ -97,4 +97,6 @@ pub enum VolumeChange {
     Limits(VolumeLimits),
     Quota(Account, VolumeLimits),
     RecordOpens(bool),
+    /// The longest new file that is kept in the metadata.
+    InlineBytes(u32),
 }

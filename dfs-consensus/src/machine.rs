@@ -32,7 +32,7 @@ pub(super) struct MachineStore {
 /// Commands up to this total size are applied on the calling thread: they take little time in
 /// memory, and switching threads costs more. Larger batches must not delay other work. Their number
 /// would say little, since one command may have hundreds of changes.
-const INLINE_BYTES: usize = 1 << 10;
+const INLINE_BYTES: usize = 4 << 10;
 
 /// When the last batch began to be applied, and how long that took. A command shows this as its own
 /// span; under load it may be that of the next batch.

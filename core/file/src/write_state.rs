@@ -137,6 +137,7 @@ mod tests {
                 cuts: LastCuts::default(),
                 sparse: false,
                 layers: dfs_common::clone::Layers::default(),
+                placement: dfs_common::inline::Placement::Chains,
             }),
             policy: Policy::default(),
             has_xattrs: false,

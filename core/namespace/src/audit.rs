@@ -93,7 +93,10 @@ fn action(op: &NamespaceOp) -> (&'static str, bool) {
             ("set-attributes", is_recorded)
         }
         NamespaceOp::BeginCut { .. } => ("truncate", false),
-        NamespaceOp::Share { .. } | NamespaceOp::SetLength { .. } | NamespaceOp::CommitWrite { .. } => ("write", false),
+        NamespaceOp::Share { .. }
+        | NamespaceOp::Place { .. }
+        | NamespaceOp::SetLength { .. }
+        | NamespaceOp::CommitWrite { .. } => ("write", false),
         NamespaceOp::SetXattr { name, .. } => ("set-xattr", grants(name)),
         NamespaceOp::RemoveXattr { name, .. } => ("remove-xattr", grants(name)),
         NamespaceOp::SetPolicy { .. } => ("set-policy", true),
@@ -388,6 +391,7 @@ fn of_volume(directory: InodeId, change: VolumeChange) -> (&'static str, Option<
     let (action, detail) = match change {
         VolumeChange::Limits(limits) => ("set-volume", both(limits)),
         VolumeChange::Quota(account, limits) => ("set-quota", format!("{account}: {}", both(limits))),
+        VolumeChange::InlineBytes(bytes) => ("set-volume", format!("files of up to {bytes} bytes are inline")),
         VolumeChange::RecordOpens(true) => ("set-volume", "opens are recorded".to_owned()),
         VolumeChange::RecordOpens(false) => ("set-volume", "opens are not recorded".to_owned()),
     };

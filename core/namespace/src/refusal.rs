@@ -90,6 +90,10 @@ pub(crate) enum Refusal {
     NotShared(InodeId, &'static str),
     #[error("inode {0} is a clone, and would show its base in more than {max} ranges", max = dfs_common::clone::RANGES_MAX)]
     Fragmented(InodeId),
+    #[error("inode {0} is kept in the metadata, and changes only after an open for writing")]
+    Inline(InodeId),
+    #[error("a file of this length or write level is not kept in the metadata there")]
+    NotInline,
     #[error("the state answers this itself")]
     NotFromRows,
     #[error("this does not work inside a snapshot; see: dfs inventory")]
@@ -108,7 +112,7 @@ dfs_common::error_code!(Refusal {
     TooFarApart => TooDeep,
     TooLong => FileTooBig,
     DefaultOfFile | MoveOfOther => AccessDenied,
-    NotShared | Fragmented | OtherAttribute | NotFromRows | InSnapshot => NotSupported,
+    Inline | NotInline | NotShared | Fragmented | OtherAttribute | NotFromRows | InSnapshot => NotSupported,
     StaleCut => StaleCut,
     KeyOfOtherVolume | DataInUse => KeyMisbound,
     KekRetired => NoKey,

@@ -2,6 +2,7 @@
 //! keys.
 
 use dfs_common::clone::{Backing, Holes, Layer, Layers};
+use dfs_common::inline::Placement;
 use dfs_common::inode_rules::MODE_BITS;
 use dfs_common::units::DIRECTORY_ENTRY_BYTES;
 use dfs_common::wire::namespace::{Attributes, FileAttributes, FileKind, NamespaceChange, WrappedKey};
@@ -233,7 +234,7 @@ pub struct Counters {
 impl InodeRow {
     /// Reads the row of an inode, and refuses one that no operation can have written.
     pub(crate) fn get<R: Rows + ?Sized>(rows: &R, inode: InodeId) -> Result<Option<Self>, StoreError> {
-        let row: Option<Self> = store::get(rows, &keys::inode(inode))?;
+        let row: Option<Self> = store::get_often(rows, &keys::inode_array(inode))?;
         match row.as_ref().and_then(Self::flaw) {
             Some(flaw) => Err(StoreError::Broken(format!("inode {inode} {flaw}"))),
             None => Ok(row),
@@ -276,6 +277,13 @@ impl InodeRow {
         match self.body {
             Body::Regular { data, .. } => Some(data),
             _ => None,
+        }
+    }
+
+    pub const fn placement(&self) -> Placement {
+        match &self.body {
+            Body::Regular { backing, .. } => backing.placement,
+            _ => Placement::Chains,
         }
     }
 
@@ -354,6 +362,7 @@ impl InodeRow {
                     cuts: cuts.clone(),
                     sparse: backing.holes == Holes::Possible,
                     layers: backing.layers.clone(),
+                    placement: backing.placement,
                 };
                 (*length_bytes, 0, Some(file))
             }

@@ -139,6 +139,9 @@ pub(crate) fn forget_orphan<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, inode: 
 
 pub(crate) fn forget_inode<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, inode: InodeId) -> Result<(), StoreError> {
     let row = InodeRow::get(rows, inode)?;
+    if row.as_ref().is_some_and(|row| row.placement().is_in_metadata()) {
+        rows.delete(keys::inline_block(inode));
+    }
     let mut posix_list = None;
     if row.as_ref().is_none_or(|row| row.xattr_bytes > 0) {
         let (from, to) = keys::xattrs(inode);

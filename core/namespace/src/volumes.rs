@@ -11,6 +11,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use dfs_common::inline::{INLINE_DEFAULT_BYTES, INLINE_MAX_BYTES};
 use dfs_common::units::GROWTH_BYTES;
 use dfs_common::wire::namespace::{Caller, NamespaceOp};
 use dfs_common::{
@@ -20,10 +21,11 @@ use dfs_common::{
 use crate::inode_allowances;
 use crate::obstacle::{Obstacle, OpError, OpResult};
 use crate::quotas::{self, Allowances, Holder};
-pub(crate) use crate::quotas::{VolumeRow, of as quota, usage, volume as get};
 use crate::rows::{Body, Counters, Growth, InodeRow};
 use crate::store::{self, Overlay, Rows, StoreError, keys};
 use crate::transaction::{is_valid, need_directory};
+
+pub(crate) use crate::quotas::{VolumeRow, of as quota, usage, volume as get};
 
 /// Beyond what it needs now, a session may get 1/`SHARE` of the remaining free space in advance.
 const SHARE: u64 = 4;
@@ -56,6 +58,8 @@ enum Refusal {
     Uncounted(VolumeId),
     #[error("opens are recorded in {RECORDED_MAX} volumes, which is the limit")]
     TooManyRecorded,
+    #[error("an inline file may have at most {INLINE_MAX_BYTES} bytes")]
+    InlineTooLong,
     #[error("directory {directory} is in volume {volume}, and volumes are not nested")]
     Nested { directory: InodeId, volume: VolumeId },
     #[error("directory {0} is not empty; make a new one, and move what belongs there")]
@@ -67,7 +71,7 @@ enum Refusal {
 dfs_common::error_code!(Refusal {
     TooManyBytes | TooManyInodes | OverQuota => QuotaExceeded,
     TooManyAllowances => Overloaded,
-    Nested | NoVolume | TooManyRecorded => InvalidArgument,
+    Nested | NoVolume | TooManyRecorded | InlineTooLong => InvalidArgument,
     Uncounted => NotSupported,
     NotEmpty => NotEmpty,
     Between => OtherVolume,
@@ -195,6 +199,10 @@ fn add<S: Rows + ?Sized>(
     if rows.get(&keys::inode(row.root))?.is_none() {
         rows.delete(keys::volume(volume));
         rows.delete(keys::usage(volume));
+        // A deletion counts as a step, which a server of protocol 36 does not take.
+        if rows.get(&keys::inline_limit(volume))?.is_some() {
+            rows.delete(keys::inline_limit(volume));
+        }
         quotas::forget(rows, volume)?;
         inode_allowances::forget(rows, volume)?;
         return record_opens(rows, (volume, false));
@@ -400,6 +408,11 @@ pub(crate) fn change<S: Rows + ?Sized>(
             let usage = quotas::get(rows, volume, account)?.usage;
             Ok(quotas::put(rows, (volume, account), Quota { limits, usage })?)
         }
+        VolumeChange::InlineBytes(bytes) if bytes > INLINE_MAX_BYTES => Err(Refusal::InlineTooLong.into()),
+        VolumeChange::InlineBytes(bytes) => {
+            rows.put(keys::inline_limit(volume), store::encode(&bytes)?);
+            Ok(())
+        }
         VolumeChange::RecordOpens(wanted) => record_opens(rows, (volume, wanted)),
     }
 }
@@ -441,4 +454,9 @@ pub(crate) fn existing<R: Rows + ?Sized>(rows: &R, volume: VolumeId) -> Result<O
     Ok(InodeRow::get(rows, found.root)?
         .filter(|root| root.nlink > 0)
         .map(|_| found))
+}
+
+/// The longest new file that the volume keeps in the metadata.
+pub(crate) fn inline_limit<R: Rows + ?Sized>(rows: &R, volume: VolumeId) -> Result<u32, StoreError> {
+    Ok(store::get(rows, &keys::inline_limit(volume))?.unwrap_or(INLINE_DEFAULT_BYTES))
 }

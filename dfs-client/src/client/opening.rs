@@ -71,6 +71,7 @@ impl Client {
         };
         if mode.write {
             mount.check_not_running(&attributes).await?;
+            mount.move_to_chain(&file, deadline).await?;
         }
         commit_length(mount, &file, deadline).await;
         attributes = file.inner.lock().view(&attributes);
@@ -176,7 +177,7 @@ impl Client {
     /// Adds a handle for an inode that is already registered as open.
     async fn open_created(&self, attributes: Attributes, made: CreateOutcome) -> Result<(Attributes, FileHandleId)> {
         let mount = self.mount();
-        let opening = OpenGuard {
+        let mut opening = OpenGuard {
             mount: Arc::clone(mount),
             inode: attributes.inode,
             file: None,
@@ -186,6 +187,13 @@ impl Client {
         if made == CreateOutcome::New {
             file.inner.lock().note_created();
         } else {
+            opening.file = Some(Arc::clone(&file));
+            if attributes
+                .rights
+                .is_none_or(|may| may.write || may.uid == attributes.uid)
+            {
+                mount.move_to_chain(&file, mount.deadline()).await?;
+            }
             commit_length(mount, &file, mount.deadline()).await;
         }
         opening.keep();

@@ -52,6 +52,11 @@ impl Client {
             session: mount.session.id(),
         };
         let size = file.length_bytes.saturating_sub(offset).min(1 << 20);
+        if data.placement.is_in_metadata()
+            && let Some(bytes) = mount.read_inline(reading, (offset, size), mount.deadline()).await?
+        {
+            return Ok(bytes);
+        }
         let stored = StoredData::own(file.inode, data.data, data.layout);
         let (mut bytes, holes) = mount
             .read_stored(reading, stored, offset..offset + size, mount.deadline())
@@ -81,6 +86,13 @@ impl Client {
             else {
                 return Err(mismatch());
             };
+            if data.placement.is_in_metadata() {
+                return Ok(());
+            }
+            // The chain had nothing then, so it does not count a hole as a change.
+            if data_of(&earlier)?.placement.is_in_metadata() {
+                each(0..earlier.length_bytes.min(file.length_bytes));
+            }
             data.layers
                 .differences(&data_of(&earlier)?.layers)
                 .as_slice()

@@ -8,6 +8,7 @@ pub(crate) mod commit;
 mod draw;
 pub(crate) mod fsync;
 pub(crate) mod holes;
+pub(crate) mod inline;
 pub(crate) mod layers;
 mod lease;
 pub(crate) mod looking;

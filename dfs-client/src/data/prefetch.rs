@@ -110,8 +110,10 @@ impl Mount {
         let (inode, file, length_bytes) = (attributes.inode, attributes.file.as_ref()?, attributes.length_bytes);
         let level = self.bounds.read_level.unwrap_or(attributes.policy.read);
         file.layout.check().ok()?;
-        let is_small =
-            length_bytes > 0 && length_bytes <= SMALL_FILE_BYTES && file.layout.chunk_of(length_bytes - 1).0 == 0;
+        let is_small = !file.placement.is_in_metadata()
+            && length_bytes > 0
+            && length_bytes <= SMALL_FILE_BYTES
+            && file.layout.chunk_of(length_bytes - 1).0 == 0;
         // A refusal or an open would enter the audit trail, although the user has tried nothing.
         let may_read =
             attributes.rights.is_none_or(|rights| rights.read) && !self.session.records_opens(attributes.volume);

@@ -285,6 +285,11 @@ impl Mount {
         size: u64,
         deadline: Instant,
     ) -> Result<Vec<u8>> {
+        if file.may_be_inline()
+            && let Some(bytes) = self.read_inline(file.reading(), (offset, size), deadline).await?
+        {
+            return Ok(bytes);
+        }
         let mut parts = Vec::new();
         for span in file.layout.spans(offset, size) {
             let mut at = span.offset_bytes as usize;

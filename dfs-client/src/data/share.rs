@@ -44,7 +44,11 @@ fn is_shareable(source: &FileState, target: &FileState, range: &Range<u64>, shar
     };
     let is_appended =
         range.start >= target.inner.lock().length() && range.start.is_multiple_of(BLOCK_SIZE_BYTES as u64);
-    fits && is_appended && bytes > 0 && source.volume == target.volume && source.inode != target.inode
+    fits && !source.may_be_inline()
+        && is_appended
+        && bytes > 0
+        && source.volume == target.volume
+        && source.inode != target.inode
 }
 
 impl Mount {

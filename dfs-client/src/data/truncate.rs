@@ -70,6 +70,7 @@ impl Mount {
             if length > file.layout.max_length_bytes() {
                 return Err(too_big(file, length));
             }
+            self.move_to_chain(file, deadline).await?;
             let change = self.set_length_alone(file, caller, length, deadline);
             self.between_callbacks(file, deadline, change).await
         })

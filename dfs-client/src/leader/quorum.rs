@@ -131,7 +131,7 @@ impl Quorum {
         };
         let is_read = matches!(
             *request,
-            MetaRequest::Read { .. } | MetaRequest::Leased(LeasedRequest::Read { .. })
+            MetaRequest::Read { .. } | MetaRequest::Inline(..) | MetaRequest::Leased(LeasedRequest::Read { .. })
         );
         let mut agreed = ask_all(deadline, is_read.then_some(&self.reserve), &call).await?;
         if let Some(table) = agreed.response.routing() {

@@ -332,7 +332,7 @@ impl HoldTable {
             | NamespaceOp::SetXattr { inode, .. }
             | NamespaceOp::RemoveXattr { inode, .. }
             | NamespaceOp::SetAccess { inode, .. }
-            | NamespaceOp::Share { inode, .. }
+            | NamespaceOp::Share { inode, .. } | NamespaceOp::Place { inode, .. }
             | NamespaceOp::SetPolicy { inode, .. } => self.drop_inode(*inode),
             NamespaceOp::Restore { id, .. } => self.drop_inode(id.inode),
             NamespaceOp::Create { .. }

@@ -92,6 +92,16 @@ impl FileState {
         StoredData::own(self.inode, self.data, self.layout)
     }
 
+    /// It may have moved to its chain since this mount has last looked.
+    pub(crate) fn may_be_inline(&self) -> bool {
+        let inner = self.inner.lock();
+        inner
+            .attributes()
+            .file
+            .as_ref()
+            .is_some_and(|file| file.placement.is_in_metadata())
+    }
+
     pub(crate) fn layers(&self) -> Layers {
         let inner = self.inner.lock();
         inner

@@ -1,12 +1,15 @@
 //! What a client needs to reach the data of a regular file.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::file_key::WrappedKey;
 use crate::clone::{Backing, BackingRef, Holes, Layers};
+use crate::inline::Placement;
 use crate::{CutEpoch, DataId, LastCuts, Layout, VersionVector};
 
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Deserialize)]
 #[serde(from = "Stored")]
 pub struct FileAttributes {
     pub data: DataId,
@@ -19,6 +22,7 @@ pub struct FileAttributes {
     /// `false`, the space it occupies equals its length.
     pub sparse: bool,
     pub layers: Layers,
+    pub placement: Placement,
 }
 
 impl FileAttributes {
@@ -33,7 +37,7 @@ impl FileAttributes {
 struct Stored(DataId, Layout, WrappedKey, VersionVector, CutEpoch, LastCuts, Backing);
 
 impl From<Stored> for FileAttributes {
-    fn from(Stored(data, layout, key, versions, cut, cuts, Backing { holes, layers }): Stored) -> Self {
+    fn from(Stored(data, layout, key, versions, cut, cuts, backing): Stored) -> Self {
         Self {
             data,
             layout,
@@ -41,15 +45,16 @@ impl From<Stored> for FileAttributes {
             versions,
             cut,
             cuts,
-            sparse: holes == Holes::Possible,
-            layers,
+            sparse: backing.holes == Holes::Possible,
+            layers: backing.layers,
+            placement: backing.placement,
         }
     }
 }
 
 impl Serialize for FileAttributes {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let backing = BackingRef(self.holes(), &self.layers);
+        let backing = BackingRef(self.holes(), &self.layers, self.placement);
         (
             self.data,
             self.layout,
@@ -60,5 +65,25 @@ impl Serialize for FileAttributes {
             backing,
         )
             .serialize(to)
+    }
+}
+
+/// A file on chains is shown as in the recorded messages of earlier releases.
+impl fmt::Debug for FileAttributes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut fields = f.debug_struct("FileAttributes");
+        fields
+            .field("data", &self.data)
+            .field("layout", &self.layout)
+            .field("key", &self.key)
+            .field("versions", &self.versions)
+            .field("cut", &self.cut)
+            .field("cuts", &self.cuts)
+            .field("sparse", &self.sparse)
+            .field("layers", &self.layers);
+        if self.placement.is_in_metadata() {
+            fields.field("placement", &self.placement);
+        }
+        fields.finish()
     }
 }

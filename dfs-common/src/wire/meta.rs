@@ -244,6 +244,7 @@ pub enum MetaRequest {
     },
     /// Hosts and administrators.
     Removals,
+    Inline(SessionId, super::inline::InlineRequest),
 }
 
 /// Programs that a session runs from one file: since the start with this number, or until the end
@@ -374,6 +375,7 @@ pub enum MetaResponse {
     Upgrade(super::upgrade::UpgradeStatus),
     Uncut(crate::Uncut),
     Removals(Vec<super::removal::Removal>),
+    Inline(super::inline::InlineAnswer),
 }
 
 impl MetaResponse {

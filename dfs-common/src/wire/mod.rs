@@ -25,6 +25,7 @@ pub mod gateway;
 pub mod health;
 pub mod history;
 pub mod hold;
+pub mod inline;
 mod keep_alive;
 mod key_parts;
 mod key_report;

@@ -209,6 +209,11 @@ pub enum NamespaceOp {
     },
     /// Commits a transaction.
     Atomic(Box<super::transaction::Atomic>),
+    /// Takes a step in the move of an inline file to its chain, unless the file is that far.
+    Place {
+        inode: InodeId,
+        placement: crate::inline::Placement,
+    },
 }
 
 impl NamespaceOp {
@@ -279,6 +284,7 @@ impl NamespaceOp {
             | Self::Lock { .. }
             | Self::Unlock { .. }
             | Self::ReturnLocks { .. }
+            | Self::Place { .. }
             | Self::ReturnHolds { .. } => false,
         }
     }
@@ -303,6 +309,7 @@ impl NamespaceOp {
             | Self::RemoveXattr { inode, .. }
             | Self::SetAccess { inode, .. }
             | Self::Share { inode, .. }
+            | Self::Place { inode, .. }
             | Self::SetPolicy { inode, .. } => Some(inode),
             Self::Restore { id, .. } => Some(id.inode),
             // Locks are not attributes.
@@ -350,6 +357,7 @@ impl NamespaceOp {
             | Self::SetPolicy { .. }
             | Self::SetAccess { .. }
             | Self::Share { .. }
+            | Self::Place { .. }
             | Self::Lock { .. }
             | Self::Unlock { .. }
             | Self::ReturnLocks { .. }

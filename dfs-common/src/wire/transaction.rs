@@ -4,6 +4,7 @@ use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use super::attributes::{InodeVersion, NewMode, SetAttributes};
+use crate::inline::InlineContent;
 use crate::{InodeId, SessionId, ValidName};
 
 /// One command applies a whole transaction, and all other commands wait for it. These limits bound
@@ -100,13 +101,15 @@ pub enum Action {
     },
 }
 
-/// A file whose data is durable on its chains.
+/// A file whose data is durable on its chains, or the data itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Content {
     /// This session has created it without a name.
     Staged(InodeId),
     /// It loses this name.
     Named(Vec<ValidName>),
+    /// `NotSupported`, `KeyMisbound` and `NoKey` then mean that a staged file may still do.
+    Inline(Box<InlineContent>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, Display)]
@@ -170,6 +173,18 @@ pub struct TransactionStatus {
 }
 
 impl Atomic {
+    pub fn contents(&self) -> impl Iterator<Item = &Content> {
+        self.steps.iter().filter_map(|step| match &step.action {
+            Action::Put { content, .. } => Some(content),
+            _ => None,
+        })
+    }
+
+    #[must_use]
+    pub fn has_inline_content(&self) -> bool {
+        self.contents().any(|content| matches!(content, Content::Inline(_)))
+    }
+
     /// On a full disk, a transaction may still remove things.
     #[must_use]
     pub fn takes_room(&self) -> bool {

@@ -363,7 +363,7 @@ impl Bucket {
         Err(s3_error!(NoSuchBucket))
     }
 
-    async fn has_file_above(&self, key: &Key) -> bool {
+    pub(super) async fn has_file_above(&self, key: &Key) -> bool {
         let mut at = self.inode;
         for name in key.above() {
             match self.client().lookup(at, name).await {

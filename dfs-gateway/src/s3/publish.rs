@@ -10,7 +10,7 @@ use super::acl::{self, Exposure};
 use super::bucket::{ATTEMPTS, Bucket, put_content, set_xattr, step};
 use super::error::{OrS3, keeps_changing, of_cluster};
 use super::key::Key;
-use super::record::{IMPLICIT, Record};
+use super::record::{IMPLICIT, Record, stamp};
 use crate::edge::unix_seconds;
 
 /// What a write gives a key.
@@ -81,11 +81,48 @@ impl Bucket {
     }
 
     pub(super) async fn publish(&self, key: &Key, mut what: Publication<'_>) -> S3Result<()> {
+        self.try_publish(key, &mut what).await?.map_err(of_cluster)
+    }
+
+    /// Publishes these bytes as the content: in the metadata if it takes them, or else in a file.
+    pub(super) async fn publish_small(&self, key: &Key, bytes: &[u8], mut what: Publication<'_>) -> S3Result<()> {
+        let length = bytes.len() as u64;
+        if let Ok((directory, _)) = self.walk(key.above()).await
+            && let Some(content) = self.client().seal_inline(directory, bytes).await.or_s3()?
+        {
+            what.record.stamp = stamp(content.stamp());
+            what.content = Some((Content::Inline(Box::new(content)), length));
+            match self.try_publish(key, &mut what).await? {
+                Err(error) if self.client().note_inline_refusal(&[directory], &error) => {}
+                Err(error) if error.code == ErrorCode::AccessDenied && self.has_file_above(key).await => {
+                    return Err(of_cluster(ErrorCode::NotDirectory.into()));
+                }
+                done => return done.map_err(of_cluster),
+            }
+        }
+        let mut staged = self.stage(key, length).await?;
+        staged.write(bytes).await.or_s3()?;
+        staged.prepare().await.or_s3()?;
+        what.record.stamp = stamp(staged.stamp());
+        let (content, staged) = (Some((Content::Staged(staged.inode()), length)), Some(&staged));
+        self.publish(
+            key,
+            Publication {
+                content,
+                staged,
+                ..what
+            },
+        )
+        .await
+    }
+
+    /// The inner error is that of the commit.
+    async fn try_publish(&self, key: &Key, what: &mut Publication<'_>) -> S3Result<dfs_common::Result<()>> {
         what.record.written = what.content.as_ref().map(|&(_, length)| (length, unix_seconds()));
         let mut before = None;
         for _ in 0..ATTEMPTS {
-            let mut guards = self.guards(key, &what).await?;
-            let steps = self.steps(key, &what, &mut guards).await?;
+            let mut guards = self.guards(key, what).await?;
+            let steps = self.steps(key, what, &mut guards).await?;
             // Then it is the caller's own guard that has failed.
             if what.guard.is_some() && before.replace((guards.clone(), steps.clone())) == before {
                 break;
@@ -93,7 +130,7 @@ impl Bucket {
             match self.commit_staged(guards, steps, what.staged.as_slice()).await {
                 Err(error) if error.code == ErrorCode::ConditionFailed => {}
                 Err(error) if error.code == ErrorCode::StaleInode => return Err(s3_error!(NoSuchBucket)),
-                done => return done.map_err(of_cluster),
+                done => return Ok(done),
             }
         }
         Err(keeps_changing())

@@ -35,6 +35,13 @@ pub(super) const CALLER: Caller = Caller {
     gid: u32::MAX,
 };
 
+/// Where the bytes of a body go.
+pub(super) enum Sink<'a> {
+    /// For a short body of a stated length.
+    Memory(&'a mut Vec<u8>),
+    File(&'a mut Staged),
+}
+
 /// Computes the MD5 and one other checksum of a content, and encrypts it if there is a cipher.
 pub(super) struct Digester {
     md5: Md5,
@@ -46,7 +53,7 @@ pub(super) struct Digester {
 impl Digester {
     /// Passes and writes the pieces. Many are hashed on another thread, since one serves all
     /// requests of a small machine.
-    async fn store(mut self: Box<Self>, pieces: Vec<Bytes>, mut staged: Option<&mut Staged>) -> Result<Box<Self>> {
+    async fn store(mut self: Box<Self>, pieces: Vec<Bytes>, sink: &mut Sink<'_>) -> Result<Box<Self>> {
         let is_long = pieces.iter().map(Bytes::len).sum::<usize>() >= BATCH_BYTES[1];
         let pass = move || {
             (
@@ -62,8 +69,9 @@ impl Digester {
             pass()
         };
         for bytes in passed? {
-            if let Some(staged) = &mut staged {
-                staged.write(&bytes).await?;
+            match sink {
+                Sink::Memory(kept) => kept.extend_from_slice(&bytes),
+                Sink::File(staged) => staged.write(&bytes).await?,
             }
         }
         Ok(this)
@@ -157,10 +165,10 @@ impl Upload {
         &mut self,
         visitor: &Visitor,
         mut hashing: Box<Digester>,
-        mut staged: Option<&mut Staged>,
+        sink: &mut Sink<'_>,
     ) -> S3Result<Box<Digester>> {
         let wrong_length = || s3_error!(IncompleteBody, "The body does not have the stated length");
-        let is_exact = self.has_length || staged.is_none();
+        let is_exact = self.has_length || matches!(sink, Sink::Memory(_));
         let mut left = if is_exact { self.length } else { BODY_MAX_BYTES };
         let (mut pace, mut batch, mut unsent) = (Pace::new(&visitor.lanes, FAST), Vec::new(), 0);
         pace.trust();
@@ -182,14 +190,13 @@ impl Upload {
             let is_due = unsent >= BATCH_BYTES[usize::from(pace.has_lane())] || lost_lane.is_some();
             // Even a short piece keeps a whole buffer of the connection.
             if is_due || !pace.has_lane() || batch.len() >= BATCH_PIECES_MAX {
-                hashing = hashing
-                    .store(std::mem::take(&mut batch), staged.as_deref_mut())
-                    .await
-                    .or_s3()?;
+                hashing = hashing.store(std::mem::take(&mut batch), sink).await.or_s3()?;
             }
             if is_due {
                 unsent = 0;
-                if let Some(staged) = staged.as_mut().filter(|_| !pace.has_lane()) {
+                if let Sink::File(staged) = sink
+                    && !pace.has_lane()
+                {
                     in_turn(&visitor.turns, staged.drain()).await.or_s3()?;
                 }
             }
@@ -197,19 +204,19 @@ impl Upload {
         if is_exact && left > 0 {
             return Err(wrong_length());
         }
-        hashing.store(batch, staged).await.or_s3()
+        hashing.store(batch, sink).await.or_s3()
     }
 
-    /// Returns when the body is durable in `staged`.
+    /// A file is durable when this returns.
     pub(super) async fn receive(
         mut self,
         visitor: &Visitor,
-        mut staged: Option<&mut Staged>,
+        mut sink: Sink<'_>,
         otherwise: Option<Algorithm>,
         cipher: Option<Cipher>,
     ) -> S3Result<Digests> {
         let hashing = Box::new(Digester::new(self.algorithm.or(otherwise), cipher));
-        let hashing = self.pour(visitor, hashing, staged.as_deref_mut()).await?;
+        let hashing = self.pour(visitor, hashing, &mut sink).await?;
         if self
             .md5
             .is_some_and(|md5| md5 != hex::encode(hashing.md5.clone().finalize()))
@@ -227,7 +234,7 @@ impl Upload {
                 return Err(s3_error!(BadDigest, "The body does not match {}", algorithm.header()));
             }
         }
-        if let Some(staged) = staged {
+        if let Sink::File(staged) = sink {
             staged.prepare().await.or_s3()?;
         }
         Ok(digests)

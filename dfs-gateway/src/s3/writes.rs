@@ -5,6 +5,7 @@ use std::time::SystemTime;
 use dfs_client::staged::Staged;
 use dfs_common::ErrorCode;
 use dfs_common::grants::GRANTS_ATTRIBUTE;
+use dfs_common::inline::INLINE_MAX_BYTES;
 use dfs_common::wire::namespace::{SetAttributes, SetTime};
 use dfs_common::wire::transaction::{Action, Content};
 use hyper::HeaderMap;
@@ -27,7 +28,7 @@ use super::reads::{Conditions, check_version};
 use super::record::{self, Digests, Encryption, Record, made_up_etag, stamp_of};
 use super::source::Source;
 use super::tags::Tags;
-use super::transfer::{CALLER, Digester, Upload};
+use super::transfer::{CALLER, Digester, Sink, Upload};
 
 /// A publication without conditions. `None`: of a directory.
 pub(super) fn of_staged(staged: Option<&Staged>, record: Record) -> Publication<'_> {
@@ -69,11 +70,16 @@ pub(super) async fn put(
     let keyed = CipherContext::wanted(bucket, &request.headers)
         .await?
         .of_parts([(super::transfer::BODY_MAX_BYTES, 0)]);
-    let mut staged = stage(bucket, &key, upload.length).await?;
-    let digests = upload
-        .receive(&bucket.visitor, staged.as_mut(), None, keyed.cipher()?)
-        .await?;
-    let keyed = keyed.of_parts([(staged.as_ref().map_or(0, Staged::end), 0)]);
+    let is_small = !key.is_directory && (1..=INLINE_MAX_BYTES.into()).contains(&upload.length);
+    let mut staged = if is_small {
+        None
+    } else {
+        stage(bucket, &key, upload.length).await?
+    };
+    let mut small = Vec::new();
+    let sink = staged.as_mut().map_or(Sink::Memory(&mut small), Sink::File);
+    let digests = upload.receive(&bucket.visitor, sink, None, keyed.cipher()?).await?;
+    let keyed = keyed.of_parts([(staged.as_ref().map_or(small.len() as u64, Staged::end), 0)]);
     let mut response = keyed.answer(PutObjectOutput {
         e_tag: Some(ETag::Strong(digests.etag.clone())),
 
@@ -89,7 +95,11 @@ pub(super) async fn put(
         if_none_match: request.input.if_none_match.as_ref(),
         ..of_staged(staged.as_ref(), record)
     };
-    bucket.publish(&key, what).await?;
+    if is_small {
+        Box::pin(bucket.publish_small(&key, &small, what)).await?;
+    } else {
+        bucket.publish(&key, what).await?;
+    }
     Ok(response)
 }
 

@@ -4,22 +4,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dfs_common::ErrorCode::BadMessage;
+use dfs_common::ErrorCode::{self, BadMessage};
 use dfs_common::wire::audit::AuditRequest;
-
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
-use dfs_common::{ErrorCode, MetaId, NodeName, Result, RoutingVersion};
+use dfs_common::{MetaId, NodeName, Result, RoutingVersion};
 use dfs_namespace::state::Paths;
 use tracing::warn;
 
 use super::access::authorize::authorize;
-use super::access::{certificates, keys, users};
-use super::access::{standby, tokens};
+use super::access::{certificates, keys, standby, tokens, users};
 use super::ask::Ask;
 use super::audit::trail;
 use super::cluster::{chains, health, status};
-use super::files::{conflicts, events, namespace, sessions, snapshots};
-use super::files::{trash, volumes};
+use super::files::{conflicts, events, inline, namespace, sessions, snapshots, trash, volumes};
 use super::grants::{existing, held_changes, holds};
 use super::shared::{Shared, not_leader};
 use super::updates;
@@ -186,6 +183,7 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
         MetaRequest::Outvoted(what) => chains::outvoted(shared, peer, what),
         MetaRequest::Upgrade(request) => super::cluster::upgrade::answer(shared, peer, request).await,
         MetaRequest::Removals => volumes::removals(shared).await,
+        MetaRequest::Inline(session, request) => inline::answer(shared, (peer, session), request, time).await,
         MetaRequest::Feeds => events::feeds(shared).await,
         MetaRequest::Transaction(request) => super::files::transactions::answer(shared, request, time).await,
         MetaRequest::Gateway(request) => super::access::gateways::answer(shared, request).await,

@@ -4,6 +4,7 @@
 use dfs_common::wire::audit::AuditRequest;
 use dfs_common::wire::gateway::GatewayRequest;
 use dfs_common::wire::health::HealthRequest;
+use dfs_common::wire::inline::InlineRequest;
 use dfs_common::wire::keys::KeyServerRequest;
 use dfs_common::wire::lease::LeasedRequest;
 use dfs_common::wire::meta::{MetaRequest, Update};
@@ -132,6 +133,10 @@ pub(crate) fn properties(request: &MetaRequest) -> Properties {
             of(id.session, "lock files").waiting().short(0)
         }
         R::Transaction(TransactionRequest::List) => from(Hosts, "list transactions").waiting().short(0),
+        R::Inline(session, InlineRequest::Limit(_)) => of(*session, READ).untimed().short(0),
+        R::Inline(session, InlineRequest::Files { claim: Some(_), names }) => of(*session, READ).waiting().short(0).pages(names.len() / 16),
+        R::Inline(session, InlineRequest::Files { names, .. }) => of(*session, READ).timed(Read).short(0).pages(names.len() / 16),
+        R::Inline(session, InlineRequest::Block(_)) => of(*session, READ).timed(Read).short(0),
         R::Trash { session, .. } => of(*session, READ).pages(1),
         R::FileEvents { wait_ms: 0, .. } => from(Mounts, READ).untimed().short(0).pages(1),
         R::FileEvents { .. } => from(Mounts, READ).waiting().short(0).pages(1),

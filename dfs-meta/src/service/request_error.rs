@@ -56,6 +56,8 @@ pub(super) enum RequestError<'a> {
     // Others must act first.
     #[error("other mounts use what this request is about and have not answered yet: try again")]
     InUse,
+    #[error("the metadata keeps small files only after: dfs upgrade finalize")]
+    EarlyInline,
     #[error("the disk of meta-{0} is nearly full, so nothing new is made; make room there, or remove files")]
     DiskFull(dfs_common::MetaId),
     #[error("session {0} holds it and has not given it up yet")]
@@ -96,6 +98,7 @@ pub(super) enum RequestError<'a> {
 }
 
 dfs_common::error_code!(RequestError<'_> {
+    EarlyInline => BadMessage,
     ForHosts | ForOthers | OtherChain | Revoked => Unauthorized,
     NotPredecessor => StaleEpoch,
     Ended => SessionExpired,

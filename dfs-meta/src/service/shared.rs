@@ -144,6 +144,14 @@ impl Shared {
         u64::try_from(self.clock.command_time().nanos / 1_000_000_000).unwrap_or(0)
     }
 
+    /// Until the upgrade is finalized, refuses with the code that a server of protocol 36 gives.
+    pub(super) fn check_inline_files(&self) -> Result<()> {
+        if self.state.protocol()? < 37 {
+            return Err(RequestError::EarlyInline.into());
+        }
+        Ok(())
+    }
+
     /// Refuses a request that takes room while the disk is nearly full. It must happen before the
     /// proposal: a committed command cannot be refused.
     pub(super) fn check_room(&self) -> Result<()> {

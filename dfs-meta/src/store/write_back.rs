@@ -36,7 +36,9 @@ const TIDY_EVERY: Duration = Duration::from_secs(1);
 
 /// Until a batch is full, the thread rests this many times as long as it took to write the last
 /// one: requests need the processor more than the store below does.
-const REST: u32 = 8;
+const REST: u32 = 32;
+/// A replaced file is purged within this time, so its rows are seldom written at all.
+const REST_MAX: Duration = Duration::from_secs(10);
 
 /// For this many rows that are written, a compaction in progress takes one step. So it ends under
 /// load too.
@@ -174,7 +176,8 @@ impl<S: Store> Shared<S> {
             work.row_time = took.checked_div(rows as u32).unwrap_or(work.row_time);
             let rests = |work: &mut Work| !work.stop && !work.hurry && self.pending.read().len() <= 1;
             if !is_compacting {
-                self.changed.wait_while_for(&mut work, rests, took * REST);
+                self.changed
+                    .wait_while_for(&mut work, rests, (took * REST).min(REST_MAX));
             }
         }
     }

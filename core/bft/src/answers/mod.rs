@@ -9,6 +9,7 @@ mod merge;
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::byzantine::{QUORUM, WITNESSES};
 use dfs_common::wire::gateway::GatewayAnswer;
+use dfs_common::wire::inline::InlineAnswer;
 use dfs_common::wire::keys::KeyServerAnswer;
 use dfs_common::wire::lease::LeasedAnswer;
 use dfs_common::wire::members::Validity;
@@ -125,7 +126,9 @@ pub fn agree(one: &MetaResponse, other: &MetaResponse) -> bool {
             }
         }
         (R::Gateway(GatewayAnswer::Loan(a)), R::Gateway(GatewayAnswer::Loan(b))) => a.rate == b.rate,
-        (R::Heartbeat(_), R::Heartbeat(_))
+        // A wrong limit only costs time, since the commit checks it.
+        (R::Inline(InlineAnswer::Limit(_)), R::Inline(InlineAnswer::Limit(_)))
+        | (R::Heartbeat(_), R::Heartbeat(_))
         | (R::CalledBack(_), R::CalledBack(_))
         | (R::AwaitedLock(_), R::AwaitedLock(_))
         | (R::Leases(Some(_)), R::Leases(Some(_)))

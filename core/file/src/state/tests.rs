@@ -308,6 +308,7 @@ fn after_a_hold_is_lost_everything_is_told_again_unless_the_file_was_cut() {
         cuts: LastCuts::default(),
         sparse: false,
         layers: dfs_common::clone::Layers::default(),
+        placement: dfs_common::inline::Placement::Chains,
     });
     let mut lost = growing();
     arrive(&mut lost, 200);

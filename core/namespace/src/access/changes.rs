@@ -124,6 +124,7 @@ impl<V: View> Checker<'_, V> {
             NamespaceOp::BeginCut { inode, .. }
             | NamespaceOp::SetLength { inode, .. }
             | NamespaceOp::Share { inode, .. }
+            | NamespaceOp::Place { inode, .. }
             | NamespaceOp::CommitWrite { inode, .. } => self.need_write(*inode),
             NamespaceOp::SetXattr { inode, name, .. } | NamespaceOp::RemoveXattr { inode, name } => {
                 if is_acl(name) {

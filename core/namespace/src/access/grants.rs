@@ -335,6 +335,7 @@ impl<V: View> Checker<'_, V> {
             NamespaceOp::BeginCut { inode, .. }
             | NamespaceOp::SetLength { inode, .. }
             | NamespaceOp::Share { inode, .. }
+            | NamespaceOp::Place { inode, .. }
             | NamespaceOp::CommitWrite { inode, .. } => self.grants_writing(*inode)?,
             NamespaceOp::SetXattr { inode, name, value, .. } if name == GRANTS_ATTRIBUTE => {
                 Grants::private().value().as_ref() == Some(value)

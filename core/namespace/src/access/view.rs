@@ -101,7 +101,7 @@ pub(crate) fn governing<R: Rows + ?Sized>(
     row: &InodeRow,
 ) -> Result<Option<(InodeId, AccessList)>, StoreError> {
     let Some(guard) = row.guard else { return Ok(None) };
-    let list: Option<AccessList> = store::get(rows, &keys::access(guard))?;
+    let list: Option<AccessList> = store::get_often(rows, &keys::access(guard))?;
     list.map(|list| Some((guard, list)))
         .ok_or_else(|| StoreError::Broken(format!("the access list of inode {guard} is gone")))
 }

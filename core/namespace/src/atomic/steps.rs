@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use dfs_common::inline::InlineContent;
 use dfs_common::wire::namespace::{NamespaceOp, NamespaceRead, NewMode, RenameMode, WriteCommit, XattrMode};
 use dfs_common::wire::transaction::{Action, Content, Step};
 use dfs_common::{ErrorCode, InodeId, Place, ValidName};
@@ -22,6 +23,12 @@ use crate::{conditions, ops};
 const LEVELS_MAX: usize = 250_000;
 
 type PathTarget = Option<(InodeId, InodeRow)>;
+
+enum Source<'p> {
+    /// With its name, if it has one.
+    File(InodeId, Box<InodeRow>, Option<Place<'p>>),
+    Inline(&'p InlineContent),
+}
 
 pub(super) struct Commit<'t, 's, S: Rows + ?Sized> {
     pub(super) tx: Transaction<'t, 's, S>,
@@ -251,9 +258,10 @@ impl<'t, 's, S: Rows + ?Sized> Commit<'t, 's, S> {
         }
     }
 
-    /// The file with the content, and its name. It must be the caller's alone.
-    fn source<'p>(&mut self, content: &'p Content) -> OpResult<(InodeId, InodeRow, Option<Place<'p>>)> {
+    /// A file with the content must be the caller's alone.
+    fn source<'p>(&mut self, content: &'p Content) -> OpResult<Source<'p>> {
         let (inode, row, from) = match content {
+            Content::Inline(content) => return Ok(Source::Inline(content)),
             &Content::Staged(inode) => {
                 let is_own =
                     |row: &InodeRow| row.nlink == 0 && row.data().is_some_and(|data| data.origin == self.tx.session());
@@ -275,11 +283,11 @@ impl<'t, 's, S: Rows + ?Sized> Commit<'t, 's, S> {
         if row.nlink > 1 || row.guard == Some(inode) {
             return Err(Refusal::NotStaged(inode).into());
         }
-        Ok((inode, row, from))
+        Ok(Source::File(inode, Box::new(row), from))
     }
 
     fn put(&mut self, path: &[ValidName], content: &Content, length_bytes: u64, mode: NewMode) -> OpResult<()> {
-        let (inode, row, from) = self.source(content)?;
+        let source = self.source(content)?;
         let (to, old) = self.place(path)?;
         match &old {
             Some((_, old)) if old.is_directory() => return Err(ErrorCode::IsDirectory.into()),
@@ -289,10 +297,19 @@ impl<'t, 's, S: Rows + ?Sized> Commit<'t, 's, S> {
         }
         let old = old.as_ref().map(|(inode, row)| (*inode, row));
         self.check(|checker| checker.may_put(to, old.map(|(inode, _)| inode)))?;
+        let (inode, row, from) = match source {
+            Source::File(inode, row, from) => (inode, *row, from),
+            Source::Inline(content) => {
+                let place = (to.0, old.map(|(_, row)| row));
+                let (inode, row) = ops::inline::create(&mut self.tx, place, content, length_bytes)?;
+                (inode, row, None)
+            }
+        };
         let commit = written(&row, length_bytes)?;
         let write = NamespaceOp::CommitWrite { inode, commit };
-
-        ops::apply(&mut self.tx, &write)?;
+        if !matches!(content, Content::Inline(_)) {
+            ops::apply(&mut self.tx, &write)?;
+        }
         let change = ops::replace(&mut self.tx, (inode, from), (to, old), mode)?;
         if old.is_none() {
             self.effects.push((

@@ -75,13 +75,24 @@ pub(crate) fn create_unnamed<S: Rows + ?Sized>(
     mode: NewMode,
     key: &NewKey,
 ) -> OpResult<NamespaceChange> {
+    let (inode, row) = new_unnamed(tx, parent, mode, key)?;
+    tx.put_created(inode, &row)
+}
+
+/// The caller stores the row.
+pub(super) fn new_unnamed<S: Rows + ?Sized>(
+    tx: &mut Transaction<'_, '_, S>,
+    parent: InodeId,
+    mode: NewMode,
+    key: &NewKey,
+) -> OpResult<(InodeId, InodeRow)> {
     let directory = tx.directory(parent)?;
     let body = NewBody::Regular(key);
     let (inode, mut row) = new_row(tx, (parent, &directory), mode, body)?;
     row.nlink = 0;
     tx.counters.inodes -= 1;
     tx.put_orphan(inode, &row, OrphanCause::NeverNamed)?;
-    tx.put_created(inode, &row)
+    Ok((inode, row))
 }
 
 pub(crate) fn mkdir<S: Rows + ?Sized>(

@@ -141,7 +141,7 @@ pub(crate) fn commit_to<S: Rows + ?Sized>(
     // Only a valid hold tells other sessions that the length is uncertain, so the file is marked
     // only with one. This commit stands for the later writes, in permissions and in quotas.
     let grows = match row.hold {
-        Some(hold) if commit.growing && matches!(row.body, Body::Regular { .. }) => {
+        Some(hold) if commit.growing && row.data().is_some() && !row.placement().is_in_metadata() => {
             hold.session == tx.session() && is_valid(tx.rows, hold)?
         }
         _ => false,
@@ -215,6 +215,7 @@ pub(super) const fn note_holes(row: &mut InodeRow, holes: Holes) {
 
 fn end_of(inode: InodeId, row: &mut InodeRow) -> OpResult<(&mut u64, &mut CutEpoch, &mut LastCuts)> {
     match &mut row.body {
+        Body::Regular { backing, .. } if backing.placement.is_in_metadata() => Err(Refusal::Inline(inode).into()),
         Body::Regular {
             length_bytes,
             cut,
@@ -238,6 +239,9 @@ pub(super) fn write_to<S: Rows + ?Sized>(
     length: impl FnOnce(u64) -> u64,
 ) -> OpResult<()> {
     match &mut row.body {
+        Body::Regular { backing, .. } if backing.placement.is_in_metadata() => {
+            return Err(Refusal::Inline(inode).into());
+        }
         Body::Regular {
             length_bytes,
             layout,

@@ -5,6 +5,7 @@ mod acl;
 mod attributes;
 mod create;
 mod hold;
+pub(crate) mod inline;
 mod length;
 mod link;
 mod lock;
@@ -91,6 +92,7 @@ pub(crate) fn apply<S: Rows + ?Sized>(tx: &mut Transaction<'_, '_, S>, op: &Name
             mtime,
             cut,
         } => length::set_length(tx, *inode, *length_bytes, *mtime, *cut),
+        NamespaceOp::Place { inode, placement } => inline::place(tx, *inode, *placement),
         NamespaceOp::Share { inode, share } => share::share(tx, *inode, share),
         // See `crate::atomic`.
         NamespaceOp::Atomic(_) => Err(crate::refusal::Refusal::NotFromRows.into()),

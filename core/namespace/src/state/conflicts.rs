@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dfs_common::conflict::{Conflict, ConflictEntry, ConflictId};
+use dfs_common::inline::Placement;
+use dfs_common::planted::{self, Bug};
 use dfs_common::{ChunkId, CutEpoch, DataId, InodeId, Layout, Uncut, VolumeId};
 
 use super::machine::State;
@@ -92,16 +94,20 @@ impl<S: Store> State<S> {
         Ok(self.layouts_of(inodes)?.into_iter().map(|(data, ..)| data).collect())
     }
 
-    /// Like [`Self::data_of`], with the layouts.
+    /// Like [`Self::data_of`], with the layouts. Both leave out what no chain can have.
     pub fn layouts_of(&self, inodes: &[InodeId]) -> Result<Vec<(DataId, Layout, VolumeId)>, StoreError> {
         let mut found = Vec::new();
         for &inode in inodes {
             let _cache = self.cache.read();
             if let Some(InodeRow {
-                body: Body::Regular { data, layout, .. },
+                body: Body::Regular {
+                    data, layout, backing, ..
+                },
                 volume,
                 ..
             }) = InodeRow::get(&self.store, inode)?
+                && backing.placement != Placement::Inline
+                && !(planted::is(Bug::MoveUnannounced) && backing.placement == Placement::Moving)
             {
                 found.push((data, layout, volume));
             }

@@ -25,6 +25,7 @@ mod files;
 mod gateways;
 mod health;
 mod holds;
+mod inline;
 mod key_servers;
 mod machine;
 mod once;

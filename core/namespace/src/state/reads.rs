@@ -34,6 +34,8 @@ impl<S: Store> State<S> {
             Err(error) => return Ok(reads.iter().map(|_| Err(error.clone())).collect()),
         };
         let (rows, hasher) = (&self.store, self.hasher.as_ref());
+        // A user's checks read the same rows many times.
+        let cached = store::Overlay::new(rows);
         reads
             .iter()
             .map(|read| {
@@ -48,7 +50,7 @@ impl<S: Store> State<S> {
                     (user, NamespaceRead::Access { inode, user: about }) => {
                         users::access(rows, hasher, (asker, user.as_ref()), (*inode, about.as_ref()))
                     }
-                    (Some((_, actor)), read) => Checker::new(rows, hasher, asker, actor).read(read),
+                    (Some((_, actor)), read) => Checker::new(&cached, hasher, asker, actor).read(read),
                     (None, read) => read::read(rows, hasher, asker, read),
                 })
             })

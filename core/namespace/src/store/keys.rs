@@ -48,6 +48,8 @@
 //! | `b` origin(8) number(8) | the inode that points to this data id, unless it is numbered alike |
 //! | `d` directory(8) slot(8) | inode and name of one entry; see [`Slot`] |
 //! | `x` inode(8) hash(16) | name and value of an extended attribute; hash is that of the name |
+//! | `I` inode(8) | the sealed block of an inline file |
+//! | `V` volume(8) | the longest inline file there, unless that is the default |
 //! | `o` inode(8) | an unlinked regular file: when it lost its last name |
 //! | `t` until(8) inode(8) | something in the trash: where it was; removed for good at that time |
 //! | `s` session(8) | a session |
@@ -170,6 +172,21 @@ pub fn health_event(number: u64) -> Vec<u8> {
 
 pub fn inode(inode: InodeId) -> Vec<u8> {
     key(b'i', inode.0)
+}
+
+/// [`inode`] without an allocation.
+pub fn inode_array(inode: InodeId) -> [u8; 9] {
+    let mut key = [b'i'; 9];
+    key[1..].copy_from_slice(&inode.0.to_be_bytes());
+    key
+}
+
+pub fn inline_block(inode: InodeId) -> Vec<u8> {
+    key(b'I', inode.0)
+}
+
+pub fn inline_limit(volume: VolumeId) -> Vec<u8> {
+    key(b'V', volume.0.into())
 }
 
 pub fn kek_floor(volume: VolumeId) -> Vec<u8> {

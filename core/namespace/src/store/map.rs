@@ -1,14 +1,19 @@
 //! The traits of a store: an ordered map of rows with atomic batches.
 
+use std::any::Any;
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use dfs_common::cause::with_sources;
 use dfs_common::wire::meta::DiskRoom;
 use dfs_common::{ClusterId, Error, ErrorCode};
+use rustc_hash::FxHashMap;
 
 /// A row: its key and its value.
 pub type Row = (Vec<u8>, Vec<u8>);
+
+pub type DecodedRows = RefCell<FxHashMap<Vec<u8>, Box<dyn Any + Send>>>;
 
 /// Why the store failed. After any of these errors but [`StoreError::SnapshotTooSlow`], stop using
 /// the store and rebuild it.
@@ -67,6 +72,11 @@ pub trait Rows {
 
     /// Rows with `from <= key < to` in order of keys, at most `limit`. Nothing if `to <= from`.
     fn scan(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Row>, StoreError>;
+
+    /// Where readers may keep what they have decoded. A row leaves it when it changes.
+    fn decoded(&self) -> Option<&DecodedRows> {
+        None
+    }
 }
 
 /// An ordered map with atomic batches.

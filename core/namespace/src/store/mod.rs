@@ -12,8 +12,9 @@ mod memory;
 mod overlay;
 mod typed;
 
-pub use map::{Batch, Row, Rows, Store, StoreError};
+pub use map::{Batch, DecodedRows, Row, Rows, Store, StoreError};
 pub use memory::MemoryStore;
 pub(crate) use overlay::Parents;
 pub use overlay::{Overlay, merge};
+pub(crate) use typed::get_often;
 pub use typed::{decode, encode, for_each_row, get};

@@ -11,7 +11,7 @@ use dfs_common::InodeId;
 use rustc_hash::FxHashMap;
 
 use super::keys;
-use super::map::{Batch, Row, Rows, StoreError};
+use super::map::{Batch, DecodedRows, Row, Rows, StoreError};
 
 /// A key, and its value before and after a command.
 pub(crate) type RowChange = (Vec<u8>, Option<Vec<u8>>, Option<Vec<u8>>);
@@ -36,9 +36,10 @@ const STEPS_MAX: usize = 8_192;
 #[derive(Debug)]
 pub struct Overlay<'a, S: Rows + ?Sized> {
     base: &'a S,
-    /// Rows that were found in the base. A change reads its session, its user and the directories
+    /// What the base has, and lacks. A change reads its session, its user and the directories
     /// above it many times, and so does the next one.
-    read: RefCell<FxHashMap<Vec<u8>, Vec<u8>>>,
+    read: RefCell<FxHashMap<Vec<u8>, Option<Vec<u8>>>>,
+    decoded: DecodedRows,
     kept: Batch,
     current: Batch,
     parents: Parents,
@@ -57,6 +58,7 @@ impl<'a, S: Rows + ?Sized> Overlay<'a, S> {
             steps: 0,
             base,
             read: RefCell::default(),
+            decoded: DecodedRows::default(),
             kept: Batch::default(),
             current: Batch::default(),
         }
@@ -75,20 +77,21 @@ impl<'a, S: Rows + ?Sized> Overlay<'a, S> {
     fn get_from_base(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         let mut read = self.read.borrow_mut();
         if let Some(row) = read.get(key) {
-            return Ok(Some(row.clone()));
+            return Ok(row.clone());
         }
         let found = self.base.get(key)?;
-        if let Some(row) = found
-            .as_ref()
-            .filter(|row| row.len() <= READ_ROW_MAX_BYTES && read.len() < READ_ROWS_MAX)
-        {
-            read.insert(key.to_vec(), row.clone());
+        if found.as_ref().is_none_or(|row| row.len() <= READ_ROW_MAX_BYTES) {
+            if read.len() >= READ_ROWS_MAX {
+                read.clear();
+            }
+            read.insert(key.to_vec(), found.clone());
         }
         Ok(found)
     }
 
     fn changes(&mut self, key: &[u8]) {
         self.steps += 1;
+        self.decoded.get_mut().remove(key);
         if let Some(inode) = keys::inode_of(key) {
             self.parents.remove(&inode);
         }
@@ -173,6 +176,7 @@ impl<'a, S: Rows + ?Sized> Overlay<'a, S> {
 
     /// Discards the rows of the present command, because it failed.
     pub fn discard(&mut self) {
+        self.decoded.get_mut().clear();
         self.current = Batch::default();
     }
 
@@ -183,6 +187,10 @@ impl<'a, S: Rows + ?Sized> Overlay<'a, S> {
 }
 
 impl<S: Rows + ?Sized> Rows for Overlay<'_, S> {
+    fn decoded(&self) -> Option<&DecodedRows> {
+        Some(&self.decoded)
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         match self.current.get(key).or_else(|| self.kept.get(key)) {
             Some(pending) => Ok(pending.map(<[u8]>::to_vec)),

@@ -21,6 +21,30 @@ pub fn get<T: DeserializeOwned, R: Rows + ?Sized>(rows: &R, key: &[u8]) -> Resul
     rows.get(key)?.map(|value| decode(key, &value)).transpose()
 }
 
+/// Like [`get`], for a row that one command reads many times.
+pub(crate) fn get_often<T, R>(rows: &R, key: &[u8]) -> Result<Option<T>, StoreError>
+where
+    T: DeserializeOwned + Clone + Send + 'static,
+    R: Rows + ?Sized,
+{
+    const DECODED_MAX: usize = 1_024;
+    let Some(decoded) = rows.decoded() else {
+        return get(rows, key);
+    };
+    if let Some(known) = decoded.borrow().get(key).and_then(|known| known.downcast_ref::<T>()) {
+        return Ok(Some(known.clone()));
+    }
+    let found: Option<T> = get(rows, key)?;
+    if let Some(row) = &found {
+        let mut decoded = decoded.borrow_mut();
+        if decoded.len() >= DECODED_MAX {
+            decoded.clear();
+        }
+        decoded.insert(key.to_vec(), Box::new(row.clone()));
+    }
+    Ok(found)
+}
+
 /// Calls `each` for every row of a range, reading `page` rows at a time.
 pub fn for_each_row<R: Rows + ?Sized>(
     rows: &R,

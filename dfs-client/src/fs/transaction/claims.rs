@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use dfs_common::wire::inline::{FoundFile, InlineAnswer, InlineRequest};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::transaction::{
     CLAIM_EVERY_MS, Claim, LABEL_MAX_BYTES, LockName, TRANSACTION_MAX_SECONDS, TransactionAnswer, TransactionId,
     TransactionRequest,
 };
-use dfs_common::{ErrorCode, Result};
+use dfs_common::{ErrorCode, InodeId, Result, ValidName};
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -40,31 +41,41 @@ struct ClaimState {
 }
 
 impl ClaimState {
-    async fn ask(&self, request: TransactionRequest) -> Result<TransactionAnswer> {
-        let (request, what) = (MetaRequest::Transaction(request), || {
-            format!("locks of transaction {}", self.id)
-        });
-        match self
-            .client
+    async fn ask(&self, request: MetaRequest) -> Result<MetaResponse> {
+        let what = || format!("locks of transaction {}", self.id);
+        self.client
             .leader()
             .ask(&request, self.client.mount().deadline(), EVERY, &what)
-            .await?
-        {
-            MetaResponse::Transaction(answer) => Ok(answer),
-            _ => Err(mismatch()),
-        }
+            .await
     }
 
-    async fn claim(&self, locks: Vec<LockName>) -> Result<TransactionAnswer> {
+    /// Looks the names up once it has the locks. `None`: it does not have them yet.
+    async fn claim(
+        &self,
+        locks: Vec<LockName>,
+        names: &[(InodeId, ValidName)],
+    ) -> Result<Option<Vec<Result<FoundFile>>>> {
         self.is_known.store(true, Ordering::Release);
-        let age_ms = self.begun.elapsed().as_millis() as u64;
-        self.ask(TransactionRequest::Claim(Claim {
+        let claim = Claim {
             id: self.id,
             label: self.label.clone(),
-            age_ms,
+            age_ms: self.begun.elapsed().as_millis() as u64,
             locks,
-        }))
-        .await
+        };
+        let request = if names.is_empty() {
+            MetaRequest::Transaction(TransactionRequest::Claim(claim))
+        } else {
+            let (claim, names) = (Some(claim), names.to_vec());
+            MetaRequest::Inline(self.id.session, InlineRequest::Files { claim, names })
+        };
+        match self.ask(request).await? {
+            MetaResponse::Transaction(TransactionAnswer::Granted) => Ok(Some(Vec::new())),
+            MetaResponse::Inline(InlineAnswer::Files(found)) => Ok(Some(found)),
+            MetaResponse::Transaction(TransactionAnswer::Waiting) | MetaResponse::Inline(InlineAnswer::Waiting) => {
+                Ok(None)
+            }
+            _ => Err(mismatch()),
+        }
     }
 }
 
@@ -96,7 +107,7 @@ impl Claims {
                 tokio::time::sleep(EVERY).await;
                 let granted = own.granted.lock().clone();
                 // Without its locks, it is still protected by its guards.
-                let _ = own.claim(granted).await;
+                let _ = own.claim(granted, &[]).await;
             }
         });
         Self {
@@ -114,7 +125,11 @@ impl Claims {
         Ok((self.shared.begun.elapsed() < LONGEST).then_some(()).ok_or(TooOld)?)
     }
 
-    pub(super) async fn lock(&self, more: Vec<LockName>) -> Result<()> {
+    pub(super) async fn lock(
+        &self,
+        more: Vec<LockName>,
+        names: &[(InodeId, ValidName)],
+    ) -> Result<Vec<Result<FoundFile>>> {
         let mut all = self.shared.granted.lock().clone();
         for name in more {
             if !all.contains(&name) {
@@ -123,11 +138,15 @@ impl Claims {
         }
         loop {
             self.check_age()?;
-            match self.shared.claim(all.clone()).await {
-                Ok(TransactionAnswer::Waiting) => {}
+            match self.shared.claim(all.clone(), names).await {
+                Ok(None) => {}
+                Ok(Some(found)) => {
+                    *self.shared.granted.lock() = all;
+                    return Ok(found);
+                }
                 // The answer that made it the victim of a deadlock was lost.
                 Err(error) if error.code == ErrorCode::BadHandle => return Err(ErrorCode::Deadlock.into()),
-                answer => return answer.map(|_| *self.shared.granted.lock() = all),
+                Err(error) => return Err(error),
             }
         }
     }
@@ -151,8 +170,11 @@ impl Drop for Claims {
         self.renewing.abort();
         if self.number().is_some() {
             let shared = Arc::clone(&self.shared);
-            self.runtime
-                .spawn(async move { shared.ask(TransactionRequest::End(shared.id)).await });
+            self.runtime.spawn(async move {
+                shared
+                    .ask(MetaRequest::Transaction(TransactionRequest::End(shared.id)))
+                    .await
+            });
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Transactions over files and names, by path (docs/guides/transactions.md).
 
 mod claims;
+mod commit;
 mod view;
 
 use std::ffi::OsString;
@@ -10,38 +11,32 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
+use dfs_common::inline::INLINE_MAX_BYTES;
 use dfs_common::units::MAX_IO_SIZE_BYTES;
-use dfs_common::wire::namespace::{Attributes, Caller, FileKind, NewMode, SetAttributes};
-use dfs_common::wire::transaction::{Action, Atomic, Content, LockName, STEPS_MAX, Step};
+use dfs_common::wire::namespace::{Attributes, Caller, FileKind, NewMode, READS_MAX, SetAttributes};
+use dfs_common::wire::transaction::{Action, Atomic, LockName, STEPS_MAX};
 use dfs_common::{Error, ErrorCode, InodeId, Result};
 use dfs_tasks::Span;
-use futures_util::{StreamExt, TryStreamExt, stream};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use self::claims::Claims;
+use self::commit::PlannedStep;
 use self::view::{Entry, Names, Refusal, View, names_of};
 use super::file::Handle;
 use super::walk::{NEW_DIRECTORY, UMASK, at};
 use crate::client::Client;
 use crate::options::OpenMode;
-use crate::staged::Staged;
 
-/// Files that a commit prepares at a time.
-const PREPARED_TOGETHER: usize = 32;
+const NEW_FILE: NewMode = NewMode {
+    mode: 0o666,
+    umask: UMASK,
+};
 
 #[derive(Debug, thiserror::Error)]
 #[error("a transaction may make {STEPS_MAX} changes")]
 struct TooManySteps;
 
 dfs_common::error_code!(TooManySteps => ArgumentTooBig);
-
-#[derive(Debug)]
-enum PlannedStep {
-    Step(Action),
-    /// It is staged in this directory, together with the others.
-    Write(InodeId, Bytes),
-    Streamed(Box<Staged>, NewMode),
-}
 
 /// Reads and changes that take effect at one instant, or not at all. It sees its own changes, and
 /// nobody else does before [`Transaction::commit`]. Dropping it changes nothing.
@@ -92,7 +87,8 @@ impl Transaction {
     }
 
     /// Waits until no other transaction has locked these paths, which need not exist. Locks spare
-    /// retries where many transactions want the same files; mounts ignore them.
+    /// retries where many transactions want the same files; mounts ignore them. The same request
+    /// fetches their names and small contents, so reading those costs no further one.
     ///
     /// The locks of one call cannot deadlock with those of another single call. If the wait would
     /// never end, the error is [`io::ErrorKind::Deadlock`] and says who holds what.
@@ -106,9 +102,27 @@ impl Transaction {
         }
         locks.sort();
         let span = Span::step("lock");
-        let locked = span.around(self.claims.lock(locks)).await;
+        let locked = span.around(self.lock_and_fetch(locks)).await;
         span.end(locked.as_ref().err());
         locked.map_err(at(Path::new(self.claims.label())))
+    }
+
+    async fn lock_and_fetch(&mut self, locks: Vec<LockName>) -> Result<()> {
+        let names = locks
+            .iter()
+            .filter_map(|lock| Some((lock.directory, lock.name.clone()?)));
+        let names: Vec<_> = names.take(READS_MAX).collect();
+        if names.is_empty() || !self.view.can_fetch(names[0].0).await? {
+            return self.claims.lock(locks, &[]).await.map(drop);
+        }
+        // There, two servers grant a lock, but three must agree on what is read.
+        if self.view.client.leader().is_byzantine() {
+            self.claims.lock(locks, &[]).await?;
+            return self.view.fetch(names).await;
+        }
+        let found = self.claims.lock(locks, &names).await?;
+        self.view.learn(names, found);
+        Ok(())
     }
 
     async fn existing(&mut self, path: &Path) -> Result<Entry> {
@@ -127,6 +141,9 @@ impl Transaction {
             other if other.kind() == FileKind::Directory => return Err(ErrorCode::IsDirectory.into()),
             _ => return Err(Refusal::NotRegular.into()),
         };
+        if let Some(content) = self.view.fetched_content(inode).await? {
+            return Ok(content);
+        }
         let client = self.view.client.clone();
         let mode = OpenMode {
             read: true,
@@ -226,7 +243,7 @@ impl Transaction {
         let (names, directory) = self.place(path).await.map_err(within(path))?;
         self.plan(
             names,
-            PlannedStep::Write(directory, content.clone()),
+            PlannedStep::Write(directory, content.clone(), NEW_FILE),
             Some(Entry::Written(Some(content))),
         );
         Ok(())
@@ -241,13 +258,24 @@ impl Transaction {
     ) -> io::Result<()> {
         let path = path.as_ref();
         let (names, directory) = self.place(path).await.map_err(within(path))?;
+        let mut buffer = Vec::new();
+        let mut beginning = (&mut source).take(u64::from(INLINE_MAX_BYTES) + 1);
+        if beginning.read_to_end(&mut buffer).await? <= INLINE_MAX_BYTES as usize {
+            self.plan(
+                names,
+                PlannedStep::Write(directory, buffer.into(), mode.into()),
+                Some(Entry::Written(None)),
+            );
+            return Ok(());
+        }
         let mut staged = self
             .view
             .client
             .stage(self.caller, directory)
             .await
             .map_err(within(path))?;
-        let mut buffer = Vec::with_capacity(MAX_IO_SIZE_BYTES);
+        staged.write(&buffer).await.map_err(at(path))?;
+        buffer = Vec::with_capacity(MAX_IO_SIZE_BYTES);
         while source.read_buf(&mut buffer).await? > 0 {
             staged.write(&buffer).await.map_err(at(path))?;
             buffer.clear();
@@ -362,52 +390,21 @@ impl Transaction {
 
     async fn both_phases(&mut self) -> Result<()> {
         self.claims.check_age()?;
-        let (client, span) = (&self.view.client, Span::step("prepare"));
-        let preparing: Vec<_> = self
-            .planned
-            .drain(..)
-            .map(|(path, planned)| prepare(client.clone(), self.caller, path, planned))
-            .collect();
-        let prepared: Result<Vec<_>> = span
-            .around(stream::iter(preparing).buffered(PREPARED_TOGETHER).try_collect())
-            .await;
-        span.end(prepared.as_ref().err());
-        let (steps, staged): (Vec<_>, Vec<_>) = prepared?.into_iter().unzip();
         let (label, number) = (Some(self.claims.label().to_owned()), self.claims.number());
         let atomic = Atomic {
             root: self.view.root,
             guards: self.view.guards(),
-            steps,
+            steps: Vec::new(),
             label,
             number,
             claimed: Vec::new(),
         };
-        let commit = client.commit(self.caller, atomic, &staged.iter().flatten().collect::<Vec<_>>());
-        commit.await.inspect(|()| self.claims.note_ended(number))
+        let committed = commit::commit(
+            &self.view.client,
+            self.caller,
+            atomic,
+            std::mem::take(&mut self.planned),
+        );
+        committed.await.inspect(|()| self.claims.note_ended(number))
     }
-}
-
-async fn prepare(client: Client, caller: Caller, path: Names, planned: PlannedStep) -> Result<(Step, Option<Staged>)> {
-    let (staged, mode) = match planned {
-        PlannedStep::Step(action) => return Ok((Step { path, action }, None)),
-        PlannedStep::Streamed(staged, mode) => (*staged, mode),
-        PlannedStep::Write(directory, content) => {
-            let mut staged = client.stage(caller, directory).await?;
-            staged.write(&content).await?;
-            staged.prepare().await?;
-            (
-                staged,
-                NewMode {
-                    mode: 0o666,
-                    umask: UMASK,
-                },
-            )
-        }
-    };
-    let action = Action::Put {
-        content: Content::Staged(staged.inode()),
-        length_bytes: staged.end(),
-        mode,
-    };
-    Ok((Step { path, action }, Some(staged)))
 }

@@ -4,12 +4,16 @@ use std::collections::BTreeMap;
 use std::path::{Component, Path};
 
 use bytes::Bytes;
+use dfs_common::inline::SealedBlock;
+use dfs_common::wire::inline::{FoundFile, InlineAnswer, InlineRequest};
 use dfs_common::wire::meta::InodeVersion;
 use dfs_common::wire::namespace::{Attributes, ENTRIES_MAX, FileKind, NAMES_MAX};
 use dfs_common::wire::transaction::{GUARDS_MAX, Guard};
 use dfs_common::{ErrorCode, InodeId, Result, ValidName};
 
 use crate::client::Client;
+use crate::data::inline::open_inline;
+use crate::mount::inline_limits::InlineLimit;
 
 pub(super) type Names = Vec<ValidName>;
 
@@ -71,6 +75,9 @@ pub(super) struct View {
     pub(super) own: BTreeMap<Names, Option<Entry>>,
     versions: BTreeMap<InodeId, InodeVersion>,
     names: BTreeMap<(InodeId, ValidName), Option<(InodeId, FileKind)>>,
+    /// What the leader has shown, and the transaction has not looked at. It needs no guards yet.
+    fetched: BTreeMap<(InodeId, ValidName), Option<(InodeId, FileKind)>>,
+    blocks: BTreeMap<InodeId, (Attributes, SealedBlock)>,
     /// Names in directories whose versions are guarded, so they need no guards of their own.
     listed: BTreeMap<InodeId, BTreeMap<ValidName, (InodeId, FileKind)>>,
 }
@@ -83,6 +90,8 @@ impl View {
             own: BTreeMap::new(),
             versions: BTreeMap::new(),
             names: BTreeMap::new(),
+            fetched: BTreeMap::new(),
+            blocks: BTreeMap::new(),
             listed: BTreeMap::new(),
         }
     }
@@ -112,6 +121,65 @@ impl View {
         self.check_room()
     }
 
+    /// Whether one request can bring names with their contents. If so, it sees the changes that the
+    /// client has made so far.
+    pub(super) async fn can_fetch(&self, directory: InodeId) -> Result<bool> {
+        if self.client.inline_limit(directory).await? == InlineLimit::Unsupported {
+            return Ok(false);
+        }
+        let mount = self.client.mount();
+        mount.session.wait_reported(mount.deadline()).await.map(|()| true)
+    }
+
+    /// Takes no leases, which a commit would only have to recall.
+    pub(super) async fn fetch(&mut self, names: Vec<(InodeId, ValidName)>) -> Result<()> {
+        let (mount, request) = (
+            self.client.mount(),
+            InlineRequest::Files {
+                claim: None,
+                names: names.clone(),
+            },
+        );
+        match mount.session.ask_inline(request, mount.deadline()).await {
+            Ok(InlineAnswer::Files(found)) => self.learn(names, found),
+            Err(error) if error.code != ErrorCode::SessionExpired => return Err(error),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// A name with an error is left to an ordinary lookup.
+    pub(super) fn learn(&mut self, names: Vec<(InodeId, ValidName)>, found: Vec<Result<FoundFile>>) {
+        for (name, found) in names.into_iter().zip(found) {
+            match found {
+                Ok(FoundFile { attributes, block }) => {
+                    self.client.mount().session.keys.note_volume(&attributes);
+                    self.fetched.insert(name, Some((attributes.inode, attributes.kind)));
+                    self.blocks
+                        .extend(block.map(|block| (attributes.inode, (attributes, block))));
+                }
+                Err(error) if error.code == ErrorCode::NotFound => {
+                    self.fetched.insert(name, None);
+                }
+                Err(_) => {}
+            }
+        }
+    }
+
+    /// The content of a file, if it has come with its name.
+    pub(super) async fn fetched_content(&mut self, inode: InodeId) -> Result<Option<Vec<u8>>> {
+        let Some((attributes, block)) = self.blocks.remove(&inode) else {
+            return Ok(None);
+        };
+        self.guard(&attributes)?;
+        let (mount, file) = (
+            self.client.mount(),
+            attributes.file.as_ref().ok_or(Refusal::NotRegular)?,
+        );
+        let cipher = mount.session.cipher(&attributes, file, mount.deadline()).await?;
+        open_inline(&cipher, &block).map(Some)
+    }
+
     async fn look_up(
         &mut self,
         parent: InodeId,
@@ -127,8 +195,15 @@ impl View {
         }
         // If it is of another kind, the next lookup or the commit fails.
         let cached = self.client.mount().session.known_child(parent, name).zip(expected);
-        let found = match cached {
-            Some(cached) => Some(cached),
+        if expected.is_none()
+            && !self.fetched.contains_key(&key)
+            && self.client.mount().session.known_child(parent, name).is_none()
+            && self.can_fetch(parent).await?
+        {
+            self.fetch(vec![key.clone()]).await?;
+        }
+        let found = match self.fetched.remove(&key).or(cached.map(Some)) {
+            Some(known) => known,
             None => match self.client.lookup(parent, name).await {
                 Err(error) if error.code == ErrorCode::NotFound => None,
                 found => found.map(|found| Some((found.inode, found.kind)))?,

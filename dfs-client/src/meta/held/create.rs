@@ -51,6 +51,7 @@ impl HoldTable {
                 cuts: LastCuts::default(),
                 sparse: false,
                 layers: Layers::default(),
+                placement: dfs_common::inline::Placement::Chains,
             })
         })
     }

@@ -4,8 +4,10 @@
 use std::time::Duration;
 
 use dfs_common::clone::BaseId;
+use dfs_common::inline::SealedBlock;
 use dfs_common::wire::clones::{BaseAge, BaseRequest};
 use dfs_common::wire::hold::InodeRequest;
+use dfs_common::wire::inline::{InlineAnswer, InlineRequest};
 use dfs_common::wire::meta::{AllowanceRequest, MetaRequest, MetaResponse, Update};
 use dfs_common::wire::namespace::Attributes;
 use dfs_common::wire::observe::MountReport;
@@ -30,6 +32,25 @@ impl Session {
             MetaResponse::Capability(capability) => Ok(vec![capability]),
             MetaResponse::Capabilities(all) => Ok(all),
             _ => Err(unexpected("a request for a capability")),
+        }
+    }
+
+    pub(crate) async fn ask_inline(&self, request: InlineRequest, deadline: Instant) -> Result<InlineAnswer> {
+        let (request, what) = (MetaRequest::Inline(self.id(), request), || {
+            "a read of small files".to_owned()
+        });
+        match self.leader.ask(&request, deadline, Duration::ZERO, &what).await? {
+            MetaResponse::Inline(answer) => Ok(answer),
+            _ => Err(unexpected("a read")),
+        }
+    }
+
+    /// `None`: the file has moved to its chain.
+    pub(crate) async fn inline_block(&self, inode: InodeId, deadline: Instant) -> Result<Option<SealedBlock>> {
+        self.make_known(&[inode], deadline).await?;
+        match self.ask_inline(InlineRequest::Block(inode), deadline).await? {
+            InlineAnswer::Block(block) => Ok(block),
+            _ => Err(unexpected("a read")),
         }
     }
 

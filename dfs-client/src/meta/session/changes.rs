@@ -8,14 +8,14 @@ use dfs_common::wire::hold::ListGrant;
 use dfs_common::wire::lease::{LeasedAnswer, LeasedRequest};
 use dfs_common::wire::meta::{ChangeRequest, MetaRequest, MetaResponse, Shown};
 use dfs_common::wire::namespace::{Attributes, Caller, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead};
+use dfs_common::wire::transaction::Content;
 use dfs_common::{ErrorCode, Hold, HoldEpoch, Result, SessionId};
 use dfs_lease::ChangeOutcome;
 use dfs_net::BoxFuture;
 use tokio::time::Instant;
 
 use super::{LOCKS_RECALLED, SYSTEM, Session, Turn};
-use crate::leader::Answer;
-use crate::leader::unexpected;
+use crate::leader::{Answer, unexpected};
 use crate::meta::ahead::{DepartureGuard, End, Terms};
 use crate::meta::describe::describe;
 use crate::meta::reason::Reason;
@@ -244,7 +244,9 @@ impl Session {
                     Err(error) if error.code == ErrorCode::SessionExpired => {
                         self.renewed(session, deadline).await?;
                         // The files that a commit names were those of the ended session.
-                        if answer.repeated || op.new_key().is_none() {
+                        // Inline content is refused in the new one, and its caller then stages it.
+                        let is_inline = matches!(&op, NamespaceOp::Atomic(atomic) if atomic.has_inline_content() && atomic.contents().all(|it| matches!(it, Content::Inline(_))));
+                        if answer.repeated || (op.new_key().is_none() && !is_inline) {
                             return Err(error.context(format!("{}: may or may not have taken effect", describe(&op))));
                         }
                     }

@@ -22,7 +22,7 @@ use crate::s3::key::{Key, name};
 use crate::s3::listing::PAGE_MAX;
 use crate::s3::reads::Conditions;
 use crate::s3::record::{Digests, Encryption, time};
-use crate::s3::transfer::{self, BODY_MAX_BYTES, CALLER, Digester};
+use crate::s3::transfer::{self, BODY_MAX_BYTES, CALLER, Digester, Sink};
 use crate::s3::writes::open_source;
 
 const PARTS_MAX: u32 = 10_000;

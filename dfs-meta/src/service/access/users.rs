@@ -141,7 +141,7 @@ async fn need(
 }
 
 /// Clears obstacles until there is an answer.
-async fn unobstructed<T>(
+pub(crate) async fn unobstructed<T>(
     shared: &Arc<Shared>,
     until: Instant,
     ask: impl Fn() -> std::result::Result<Result<T>, Obstacle>,

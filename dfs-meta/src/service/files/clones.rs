@@ -44,6 +44,10 @@ pub(crate) async fn keep_base(
     else {
         return Err(ErrorCode::InvalidArgument.into());
     };
+    // A base is kept by chains.
+    if file.placement.is_in_metadata() {
+        return Err(ErrorCode::NotSupported.into());
+    }
     if shared.state.volume_of(target)? != Some(volume) {
         return Err(ErrorCode::OtherVolume.into());
     }

@@ -3,6 +3,7 @@
 pub(crate) mod clones;
 pub(crate) mod conflicts;
 pub(crate) mod events;
+pub(super) mod inline;
 pub(crate) mod namespace;
 pub(crate) mod sessions;
 pub(super) mod snapshots;

@@ -19,7 +19,7 @@ use crate::service::grants::caching::ChangeOutcome;
 use crate::service::shared::Shared;
 
 /// A user's request with more reads counts as long: each read may climb a thousand directories.
-const SHORT_USER_READS_MAX: usize = 2;
+const SHORT_USER_READS_MAX: usize = 4;
 
 /// Why a request about the namespace is refused before the state decides about it.
 #[derive(Debug, thiserror::Error)]
@@ -90,6 +90,9 @@ async fn make(shared: &Arc<Shared>, mut change: ChangeRequest, time: Duration) -
         shared.lock_queue.lock().admit(request);
     }
     check_link(shared, &change)?;
+    if matches!(change.op, NamespaceOp::Place { .. }) {
+        shared.check_inline_files()?;
+    }
     shared.prepare_hold(&mut change)?;
     volumes::await_inode(shared, &change, time).await?;
     let (session, epoch) = (change.session, change.hold);
@@ -288,7 +291,7 @@ fn described(answer: &NamespaceAnswer) -> impl Iterator<Item = &Attributes> {
 }
 
 /// Answers questions from one state. The mark is for leases on what the answers describe.
-async fn read_marked(
+pub(super) async fn read_marked(
     shared: &Arc<Shared>,
     session: SessionId,
     reads: &Arc<Vec<NamespaceRead>>,

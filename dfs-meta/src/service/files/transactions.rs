@@ -32,6 +32,9 @@ pub(super) async fn commit(
 ) -> Result<ChangeOutcome> {
     check_length("a transaction", codec::encode(atomic)?.len(), COMMIT_MAX_BYTES)?;
     check_length("a label", atomic.label.as_ref().map_or(0, String::len), LABEL_MAX_BYTES)?;
+    if atomic.has_inline_content() {
+        shared.check_inline_files()?;
+    }
     let read = atomic.guards.iter().filter_map(|guard| match guard {
         Guard::Unchanged(version) => Some(version.inode),
         Guard::Name { .. } => None,
@@ -125,7 +128,7 @@ pub(crate) fn answer(
     })
 }
 
-async fn claim(shared: &Arc<Shared>, claim: &Claim, time: Duration) -> Result<TransactionAnswer> {
+pub(super) async fn claim(shared: &Arc<Shared>, claim: &Claim, time: Duration) -> Result<TransactionAnswer> {
     let until = Instant::now() + time.min(Duration::from_millis(CLAIM_EVERY_MS));
     check_length("a label", claim.label.len(), LABEL_MAX_BYTES)?;
     check_items("locks", claim.locks.len(), LOCKS_MAX)?;

@@ -147,6 +147,9 @@ pub(crate) async fn set(
     time: Duration,
 ) -> Result<MetaResponse> {
     let until = Instant::now() + time;
+    if matches!(change, VolumeChange::InlineBytes(_)) {
+        shared.check_inline_files()?;
+    }
     info!(peer = %by.name, %directory, ?change, "an administrator changes a volume");
     let command = by.once(CommandKind::ChangeVolume { directory, change });
     let done = shared

@@ -75,7 +75,7 @@ fn answer_from(mut entries: Vec<DirectoryEntry>, read: &NamespaceRead) -> OpResu
 impl<S: Store> State<S> {
     /// Runs `work` on the snapshot that an inode is in. What it finds counts only if the snapshot
     /// still exists afterwards.
-    pub(super) fn in_snapshot<T>(
+    pub(in crate::state) fn in_snapshot<T>(
         &self,
         inode: InodeId,
         work: impl FnOnce(&Snapshot, &AsOf<'_, S>) -> OpResult<T>,

@@ -9,8 +9,9 @@ use crate::state::applier::Applier;
 use crate::store::{self, Rows, Store, StoreError, keys};
 use crate::volumes;
 
-/// Inodes, entries, extended attributes and access lists. Each key begins with an inode's number.
-pub(super) const SAVED_KINDS: [u8; 4] = *b"idxa";
+/// Inodes, entries, extended attributes, access lists and inline blocks. Each key begins with an
+/// inode's number.
+pub(super) const SAVED_KINDS: [u8; 5] = *b"idxaI";
 /// Saved rows that one command drops or moves. Clients wait for it.
 const COLLECTED_TOGETHER: usize = 256;
 

@@ -18,7 +18,7 @@ const _: () = assert!(
     "a page must get past one key"
 );
 
-pub(super) struct AsOf<'a, S: Store> {
+pub(in crate::state) struct AsOf<'a, S: Store> {
     pub(super) state: &'a State<S>,
     /// `None`: the present.
     pub(super) snapshot: Option<&'a Snapshot>,

@@ -1,0 +1,85 @@
+//! Seals small contents for a commit, which then needs no staged file and no storage node.
+
+use dfs_common::inline::{INLINE_MAX_BYTES, InlineContent, SealedBlock};
+use dfs_common::wire::inline::{InlineAnswer, InlineRequest};
+use dfs_common::{BlockIndex, ChunkIndex, Error, ErrorCode, InodeId, Level, Result, RetryClass};
+use dfs_net::BoxFuture;
+
+use crate::client::Client;
+use crate::leader::mismatch;
+use crate::mount::inline_limits::{InlineLimit, Region};
+
+#[doc(hidden)]
+impl Client {
+    /// The limit of the directory's volume.
+    pub(crate) async fn inline_limit(&self, directory: InodeId) -> Result<InlineLimit> {
+        let (mount, session) = (self.mount(), &self.mount().session);
+        let volume = session.keys.claim(session.id(), directory).volume;
+        if let Some(known) = mount.inline_limits.get(Region::Volume(volume)) {
+            return Ok(known);
+        }
+        let limit = match session.ask_inline(InlineRequest::Limit(volume), mount.deadline()).await {
+            Ok(InlineAnswer::Limit(bytes)) => InlineLimit::Bytes(bytes),
+            Ok(_) => return Err(mismatch()),
+            Err(error) if error.code == ErrorCode::BadMessage => InlineLimit::Unsupported,
+            // The ordinary requests wait for the next session.
+            Err(error) if error.code == ErrorCode::SessionExpired => return Ok(InlineLimit::Unsupported),
+            Err(error) => return Err(error),
+        };
+        mount.inline_limits.put(Region::Volume(volume), limit);
+        Ok(limit)
+    }
+
+    /// The content of a file in this directory, or in a new one below. `None`: it has to be staged.
+    pub fn seal_inline<'a>(
+        &'a self,
+        directory: InodeId,
+        content: &'a [u8],
+    ) -> BoxFuture<'a, Result<Option<InlineContent>>> {
+        Box::pin(async move {
+            let mount = self.mount();
+            let fits = |limit: u32| (1..=limit as usize).contains(&content.len());
+            if !fits(INLINE_MAX_BYTES)
+                || mount.bounds.write_level == Some(Level::All)
+                || mount.inline_limits.get(Region::Directory(directory)).is_some()
+                || !matches!(self.inline_limit(directory).await?, InlineLimit::Bytes(limit) if fits(limit))
+            {
+                return Ok(None);
+            }
+            let prepared = mount.session.prepare_keys(directory, mount.deadline()).await;
+            let (keys, session) = (&mount.session.keys, mount.session.id());
+            let key = match prepared.and_then(|()| keys.for_unnumbered(session, directory)) {
+                // Staging finds the right volume and version, or the reason.
+                Err(error) if error.retry_class() == RetryClass::Fatal => return Ok(None),
+                key => key?,
+            };
+            let (data, mut sealed) = (key.data.id(session, InodeId(0)), Vec::new());
+            let Some(cipher) = keys.cipher_of_new(&key, data) else {
+                return Ok(None);
+            };
+            cipher.seal(ChunkIndex(0), BlockIndex(0), content, &mount.nonces, &mut sealed)?;
+            Ok(Some(InlineContent {
+                volume: key.volume,
+                data,
+                key: key.wrapped,
+                block: SealedBlock(sealed),
+            }))
+        })
+    }
+
+    /// Takes the error of a commit with inline content for these directories. `true`: nothing has
+    /// changed, and the same commit may succeed with staged files.
+    pub fn note_inline_refusal(&self, directories: &[InodeId], error: &Error) -> bool {
+        if error.code == ErrorCode::NotSupported {
+            for &directory in directories {
+                self.mount()
+                    .inline_limits
+                    .put(Region::Directory(directory), InlineLimit::Bytes(0));
+            }
+        }
+        matches!(
+            error.code,
+            ErrorCode::NotSupported | ErrorCode::KeyMisbound | ErrorCode::NoKey
+        )
+    }
+}
