@@ -33,7 +33,15 @@ impl DevCluster {
     /// The same on the machine's disk, for long checks, whose data and figures need a real one.
     #[must_use]
     pub fn up_on_disk() -> Self {
-        Self::up_on(|_| {})
+        Self::up_on_disk_with(&[])
+    }
+
+    /// The same with more arguments for `dev up`.
+    #[must_use]
+    pub fn up_on_disk_with(arguments: &[&str]) -> Self {
+        let cluster = Self::on_disk();
+        let _ = cluster.start_all_with(arguments).expect_ok("dfs dev up");
+        cluster
     }
 
     /// First calls `prepare` with the path of the data directory, which does not exist yet.

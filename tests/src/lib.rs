@@ -18,6 +18,7 @@
 pub mod actors;
 pub mod attack;
 pub mod cluster;
+pub mod costs;
 pub mod cuts;
 pub mod databases;
 pub mod faults;
@@ -27,6 +28,7 @@ pub mod hosts;
 pub mod interrupt;
 pub mod loop_disk;
 mod memory_disk;
+pub mod meters;
 pub mod process;
 mod scratch;
 pub mod tree;

@@ -69,9 +69,21 @@ const ALL: &[Long] = &[
     },
     Long {
         name: "changes",
-        takes: "2 min",
-        what: "10,000 durable metadata changes a second by four users of the library, with p99 below 50 ms",
+        takes: "6 min",
+        what: "6,000 durable metadata changes a second by four users of the library, with p99 below 50 ms",
         run: |more| harness("changes", more),
+    },
+    Long {
+        name: "operations",
+        takes: "6 min",
+        what: "the same with four reads at the leader for each change, and 10,000 operations a second",
+        run: |more| harness("changes", &with(&["--reads", "4"], more)),
+    },
+    Long {
+        name: "costs",
+        takes: "2 min",
+        what: "requests, round trips, commands, syncs and processor time of five small operations",
+        run: |more| harness("costs", more),
     },
     Long {
         name: "seeds",

@@ -26,7 +26,11 @@ const BODY_MAX_BYTES: usize = 1_024;
 const BODY_TIME: Duration = Duration::from_secs(5);
 
 /// Payments in progress. More would only wait for each other's locks, at the leader's expense.
-static TURNS: Semaphore = Semaphore::const_new(8);
+static TURNS: Semaphore = Semaphore::const_new(32);
+
+/// Payments in progress or waiting for a turn. The queue absorbs a short stall. A longer queue
+/// would only add latency, so further payments are refused.
+static PLACES: Semaphore = Semaphore::const_new(128);
 
 type Answer = (StatusCode, String);
 
@@ -104,6 +108,9 @@ async fn handle(edge: &Edge, bank: InodeId, request: Request<Incoming>, stages: 
     let (id, payment) = parse(request)
         .await
         .ok_or((StatusCode::BAD_REQUEST, usage.to_owned()))?;
+    let _place = PLACES
+        .try_acquire()
+        .map_err(|_| (StatusCode::SERVICE_UNAVAILABLE, "too busy".to_owned()))?;
     let visitor = edge.visitor(&identity).await.map_err(refused)?;
     let _turn = TURNS.acquire().await;
     stages.end("route");

@@ -69,7 +69,7 @@ async fn attempt_to_pay(mut tx: Transaction, id: &str, payment: Payment, stages:
         format!("receipts/{}/{id}", payment.from),
         serde_json::to_string(&payment)? + "\n",
     );
-    tx.lock(&[&from, &to]).await?;
+    tx.lock(&[&from, &to, &receipt]).await?;
     stages.end("lock");
     let verdict = if tx.try_exists(&receipt).await? {
         if tx.read_to_string(&receipt).await? == text {

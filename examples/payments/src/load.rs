@@ -20,6 +20,9 @@ use crate::ledger::Payment;
 
 const ATTEMPTS: u32 = 10;
 
+/// The only stage of a payment that was refused and not sent again.
+const REFUSED: &str = "refused";
+
 #[derive(Debug, clap::Args)]
 pub(crate) struct Load {
     /// The service
@@ -36,6 +39,9 @@ pub(crate) struct Load {
     /// One account pays all of them
     #[arg(long)]
     payer: Option<u32>,
+    /// Count a payment that gets 503 as refused, and do not send it again
+    #[arg(long)]
+    no_retry: bool,
     /// Sent with every payment
     #[arg(long)]
     traceparent: Option<String>,
@@ -61,21 +67,39 @@ impl Load {
             }),
             JoinSet::new(),
         );
+        let mut outcomes = Vec::with_capacity(count as usize);
         for number in 0..count {
             let (sender, due) = (Arc::clone(&sender), start + every * number);
             tokio::time::sleep_until(due).await;
             payments.spawn(async move { sender.pay(&format!("{run:08x}-{number}"), due).await });
+            while let Some(outcome) = payments.try_join_next() {
+                outcomes.push(outcome??);
+            }
         }
+        for outcome in payments.join_all().await {
+            outcomes.push(outcome?);
+        }
+        let took = start.elapsed().max(every * count);
         let mut stages: Vec<(String, Vec<f64>)> = Vec::new();
-        for times in payments.join_all().await {
-            for (stage, time) in times? {
+        for times in outcomes {
+            for (stage, time) in times {
                 match stages.iter_mut().find(|(name, _)| *name == stage) {
                     Some((_, all)) => all.push(time),
                     None => stages.push((stage, vec![time])),
                 }
             }
         }
-        println!("{count} payments, {} a second; milliseconds", sender.load.rate);
+        stages.sort_by_key(|(name, _)| name == REFUSED);
+        let refused = stages
+            .iter()
+            .find(|(name, _)| name == REFUSED)
+            .map_or(0, |(_, all)| all.len());
+        let paid = count as usize - refused;
+        println!(
+            "{paid} payments, {:.1} a second of {} offered, {refused} refused; milliseconds",
+            paid as f64 / took.as_secs_f64(),
+            sender.load.rate
+        );
         println!("{:<8}{:>9}{:>9}{:>9}", "STAGE", "P50", "P99", "MAX");
         for (stage, mut times) in stages {
             times.sort_by(f64::total_cmp);
@@ -100,6 +124,9 @@ impl Sender {
             if let Some(mut times) = self.send(id, payment).await? {
                 times.push(("total".to_owned(), due.elapsed().as_secs_f64() * 1e3));
                 return Ok(times);
+            }
+            if self.load.no_retry {
+                return Ok(vec![(REFUSED.to_owned(), due.elapsed().as_secs_f64() * 1e3)]);
             }
             tokio::time::sleep(Duration::from_secs(1)).await;
         }

@@ -11,6 +11,10 @@ use std::path::PathBuf;
 
 use clap::Parser;
 
+/// The allocator that `dfs` uses too.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 #[derive(Debug, Parser)]
 enum Command {
     /// Take payments at PUT /payments/ID. Put a proxy with TLS in front of it

@@ -29,6 +29,7 @@ mod caches;
 mod clocks;
 mod condemned;
 mod conflicts;
+mod costs;
 mod credentials;
 mod detection;
 mod everyday;
