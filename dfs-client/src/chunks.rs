@@ -14,6 +14,7 @@ mod members;
 mod reason;
 mod signing;
 mod turns;
+mod wallet;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -57,6 +58,7 @@ pub(crate) struct Chunks {
     at_one: Mutex<BTreeSet<ChainId>>,
     changes: Changes,
     turns: Turns,
+    wallet: Mutex<wallet::Wallet>,
     location: RwLock<Location>,
     /// `None`: one member's answer to a read is believed.
     distrust: Option<Mutex<Distrust>>,
@@ -145,6 +147,7 @@ impl Chunks {
             signs: AtomicBool::new(false),
             changes: Changes::default(),
             turns: Turns::default(),
+            wallet: Mutex::new(wallet::Wallet::new()),
             location: RwLock::new(Location {
                 machine: dfs_net::machine::host_name(),
                 ..Location::default()

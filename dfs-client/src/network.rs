@@ -12,7 +12,7 @@ use dfs_common::config::ClusterConfig;
 use dfs_common::wire::Lane;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, Notices};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
-use dfs_common::{Error, ErrorCode, MetaId, Result, Role, StorageId};
+use dfs_common::{Capability, Error, ErrorCode, MetaId, Result, Role, StorageId, codec};
 use dfs_crypto::Credentials;
 use dfs_net::{BootInstant, BoxFuture, Endpoint, GroupLeader, Urgency};
 use tokio::time::Instant;
@@ -107,14 +107,14 @@ impl ClientNetwork {
         payload: &'a [Bytes],
         deadline: Duration,
     ) -> Reply<'a, (StorageResponse, Bytes)> {
-        self.storage_with(node, (lane, Urgency::Awaited), request, payload, deadline)
+        self.storage_with(node, (lane, Urgency::Awaited), (&[], request), payload, deadline)
     }
 
     pub(crate) fn storage_with<'a>(
         &'a self,
         node: (StorageId, SocketAddr),
         how: (Lane, Urgency),
-        request: &'a StorageRequest,
+        (shown, request): (&'a [Capability], &'a StorageRequest),
         payload: &'a [Bytes],
         deadline: Duration,
     ) -> Reply<'a, (StorageResponse, Bytes)> {
@@ -122,7 +122,12 @@ impl ClientNetwork {
             let (response, bytes) = match &self.link {
                 Link::Quic(endpoint) => {
                     let (peer, begun) = (endpoint.peer(node.0.into(), node.1), Instant::now());
-                    let answer = peer.call_storage(how, request, payload, deadline).await;
+                    let answer = if shown.is_empty() {
+                        peer.call_storage(how, request, payload, deadline).await
+                    } else {
+                        peer.call_showing(how.0, (&codec::encode(shown)?, request), payload, deadline)
+                            .await
+                    };
                     let read = answer.as_ref().ok().map(|(_, bytes)| bytes);
                     note_traffic(node.0, request, (payload, read), begun.elapsed());
                     answer.map_err(Error::from)?
@@ -134,6 +139,11 @@ impl ClientNetwork {
                 other => Ok((other, bytes)),
             }
         })
+    }
+
+    /// A [`Transport`] has no field for them.
+    pub(crate) const fn carries_capabilities(&self) -> bool {
+        matches!(self.link, Link::Quic(_))
     }
 
     pub(crate) fn credentials(&self) -> Option<Credentials> {

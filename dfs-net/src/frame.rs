@@ -22,9 +22,8 @@ pub(crate) const PREFIX_BYTES: usize = 12;
 /// Size of the fields between a request's prefix and its capability.
 pub(crate) const ORIGIN_BYTES: usize = 28;
 const SAMPLED: u16 = 1;
-/// Largest capability that is accepted. No protocol version uses capabilities yet; they are
-/// skipped.
-const CAPABILITY_MAX_BYTES: usize = 4 << 10;
+/// Largest capability that is accepted. A server of protocol 36 skips it.
+pub(crate) const CAPABILITY_MAX_BYTES: usize = 4 << 10;
 
 pub(crate) struct Frame {
     /// Deadline of a request, or status of a response.
@@ -104,14 +103,15 @@ pub(crate) async fn read_answer_prefix(stream: &mut RecvStream) -> Result<Prefix
     Prefix::parse_within(bytes, MAX_ANSWER_SIZE_BYTES)
 }
 
-/// Encodes the trace context of a request, with no capability.
-pub(crate) fn origin(trace: Trace) -> [u8; ORIGIN_BYTES] {
+/// Encodes the trace context of a request, and its capability.
+pub(crate) fn origin(trace: Trace, capability: &[u8]) -> Vec<u8> {
     let mut bytes = [0; ORIGIN_BYTES];
     bytes[..16].copy_from_slice(&trace.id.0);
     let flags = if trace.sampled { SAMPLED } else { 0 };
     bytes[16..24].copy_from_slice(&trace.span.0.to_le_bytes());
     bytes[24..26].copy_from_slice(&flags.to_le_bytes());
-    bytes
+    bytes[26..].copy_from_slice(&(capability.len() as u16).to_le_bytes());
+    [&bytes, capability].concat()
 }
 
 /// The trace context of a request, and the length of the capability that follows it.
@@ -129,12 +129,11 @@ fn parse_origin(bytes: [u8; ORIGIN_BYTES]) -> Result<(Trace, usize), FrameError>
     Ok((trace, capability))
 }
 
-pub(crate) async fn read_origin(stream: &mut RecvStream) -> Result<Trace, FrameError> {
+pub(crate) async fn read_origin(stream: &mut RecvStream) -> Result<(Trace, Bytes), FrameError> {
     let mut bytes = [0; ORIGIN_BYTES];
     stream.read_exact(&mut bytes).await?;
     let (trace, capability) = parse_origin(bytes)?;
-    read_bytes(stream, capability).await?;
-    Ok(trace)
+    Ok((trace, read_bytes(stream, capability).await?))
 }
 
 pub(crate) async fn read_body(stream: &mut RecvStream, prefix: Prefix) -> Result<Frame, FrameError> {
@@ -264,8 +263,15 @@ mod tests {
             span: SpanId(9),
             sampled: true,
         };
-        assert_eq!(parse_origin(origin(trace)).unwrap(), (trace, 0));
-        dfs_fuzz::decoder(&[origin(trace).to_vec()], 0, dfs_fuzz::no_checksums, |bytes| {
+        for capability in [&b""[..], b"abc"] {
+            let bytes = origin(trace, capability);
+            let (fields, rest) = bytes.split_first_chunk().unwrap();
+            assert_eq!(
+                (parse_origin(*fields).unwrap(), rest),
+                ((trace, capability.len()), capability)
+            );
+        }
+        dfs_fuzz::decoder(&[origin(trace, &[])], 0, dfs_fuzz::no_checksums, |bytes| {
             if let Some(Ok((_, capability))) = bytes.first_chunk().copied().map(parse_origin) {
                 assert!(capability <= CAPABILITY_MAX_BYTES);
             }

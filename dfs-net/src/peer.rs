@@ -10,7 +10,6 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use dfs_common::Trace;
 use dfs_common::units::{MAX_ANSWER_SIZE_BYTES, MAX_HEADER_SIZE_BYTES, MAX_PAYLOAD_SIZE_BYTES};
 use dfs_common::wire::observe::{About, SpanKind};
 use dfs_common::wire::{Introduction, Lane};
@@ -41,7 +40,8 @@ const SHORT_MAX_KIB: usize = 64;
 const SHORT_KIB: usize = 2 << 10;
 const LONG_KIB: usize = (CLIENT_WINDOW_BYTES as usize >> 10) - SHORT_KIB;
 const _: () = assert!(
-    MAX_PAYLOAD_SIZE_BYTES + MAX_HEADER_SIZE_BYTES + PREFIX_BYTES + ORIGIN_BYTES <= LONG_KIB << 10,
+    MAX_PAYLOAD_SIZE_BYTES + MAX_HEADER_SIZE_BYTES + PREFIX_BYTES + ORIGIN_BYTES + frame::CAPABILITY_MAX_BYTES
+        <= LONG_KIB << 10,
     "the largest request fits the window"
 );
 
@@ -189,13 +189,29 @@ impl Peer {
         payload: &[Bytes],
         deadline: Duration,
     ) -> Result<(R, Bytes), NetError> {
+        self.call_showing(lane, (&[], request), payload, deadline).await
+    }
+
+    /// Like [`Self::call`], with a capability. One that does not fit into the frame is left out.
+    pub async fn call_showing<Q: Serialize + Sync, R: DeserializeOwned>(
+        &self,
+        lane: Lane,
+        (capability, request): (&[u8], &Q),
+        payload: &[Bytes],
+        deadline: Duration,
+    ) -> Result<(R, Bytes), NetError> {
+        let capability = if capability.len() <= frame::CAPABILITY_MAX_BYTES {
+            capability
+        } else {
+            &[]
+        };
         let header = codec::encode(request)?;
         let payload_size: usize = payload.iter().map(Bytes::len).sum();
         if payload_size > MAX_PAYLOAD_SIZE_BYTES {
             return Err(NetError::Remote(BadMessage::Payload(payload_size).into()));
         }
         let inner = &self.inner;
-        let (header, payload) = inner.measured(lane, &header, payload, deadline).await?;
+        let (header, payload) = inner.measured(lane, (capability, &header), payload, deadline).await?;
         Ok((codec::decode_within::<MAX_ANSWER_SIZE_BYTES, _>(&header)?, payload))
     }
 
@@ -273,7 +289,7 @@ impl PeerInner {
     async fn measured(
         &self,
         lane: Lane,
-        header: &[u8],
+        (capability, header): (&[u8], &[u8]),
         payload: &[Bytes],
         deadline: Duration,
     ) -> Result<(Bytes, Bytes), NetError> {
@@ -287,7 +303,8 @@ impl PeerInner {
             },
         );
         let trace = span.trace().or_else(trace::current).unwrap_or_else(trace::draw);
-        let mut exchange = self.exchange((lane, trace), header, payload, deadline);
+        let origin = frame::origin(trace, capability);
+        let mut exchange = self.exchange((lane, &origin), header, payload, deadline);
         let mut answer = timeout(deadline, &mut exchange).await;
         if answer.is_err()
             && let more = ROUND_TRIPS * self.distance_when_late(lane)
@@ -320,7 +337,7 @@ impl PeerInner {
 
     fn exchange<'a>(
         &'a self,
-        (lane, trace): (Lane, Trace),
+        (lane, origin): (Lane, &'a [u8]),
         header: &'a [u8],
         payload: &'a [Bytes],
         deadline: Duration,
@@ -333,7 +350,7 @@ impl PeerInner {
                 Lane::Bulk => &self.bulk[self.turn.fetch_add(1, Ordering::Relaxed) % BULK_CONNECTIONS],
             };
             let _in_use = Arc::clone(&slot.users);
-            let size_kib = (PREFIX_BYTES + ORIGIN_BYTES + header.len() + payload.iter().map(Bytes::len).sum::<usize>())
+            let size_kib = (PREFIX_BYTES + origin.len() + header.len() + payload.iter().map(Bytes::len).sum::<usize>())
                 .div_ceil(1024);
             let window = if size_kib <= SHORT_MAX_KIB {
                 &slot.short
@@ -348,7 +365,7 @@ impl PeerInner {
             let began = Instant::now();
             let mut send = ResetOnDrop(send);
             let deadline_ms = u32::try_from(deadline.as_millis()).unwrap_or(u32::MAX);
-            match frame::write(&mut send.0, deadline_ms, &frame::origin(trace), header, payload).await {
+            match frame::write(&mut send.0, deadline_ms, origin, header, payload).await {
                 Ok(()) => send.0.finish().map_err(|error| self.there.unreachable(error))?,
                 // The peer has answered already and does not need the rest of the request.
                 Err(WriteError::Stopped(_)) => {}

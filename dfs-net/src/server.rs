@@ -56,6 +56,8 @@ pub struct Incoming<R> {
     pub protocol: u32,
     pub request: R,
     pub payload: Bytes,
+    /// What the caller shows with the request. Usually empty.
+    pub capability: Bytes,
     /// Time that the caller allows for the request, counted from now.
     pub deadline: Duration,
 }
@@ -224,6 +226,7 @@ async fn connection<S: Service>(
                 protocol,
                 request,
                 payload: Bytes::new(),
+                capability: Bytes::new(),
                 deadline,
             })
         };
@@ -310,6 +313,7 @@ fn establish<'a>(
 struct Head<'a, R> {
     prefix: Prefix,
     trace: Trace,
+    capability: Bytes,
     request: R,
     weight: Weight,
     memory: Permits<'a>,
@@ -329,7 +333,7 @@ async fn read_head<'a, S: Service>(
         _ => None,
     };
     let start = async { Ok((frame::read_prefix(recv).await?, frame::read_origin(recv).await?)) };
-    let (prefix, trace) = timeout(TRANSFER_TIMEOUT, start).await.or(Err(None))?.map_err(refuse)?;
+    let (prefix, (trace, capability)) = timeout(TRANSFER_TIMEOUT, start).await.or(Err(None))?.map_err(refuse)?;
     let memory = share.take(Resource::Memory, prefix.size_bytes() / 1024 + REQUEST_KIB_MIN);
     let memory = timeout(prefix.deadline(), memory).await.ok().flatten();
     let memory = memory.ok_or_else(|| Error::from(Refusal::Late(prefix.deadline())))?;
@@ -343,6 +347,7 @@ async fn read_head<'a, S: Service>(
     Ok(Head {
         prefix,
         trace,
+        capability,
         request,
         weight,
         memory,
@@ -363,6 +368,7 @@ async fn request<S: Service>(
     let Head {
         prefix,
         trace,
+        capability,
         request,
         weight,
         memory,
@@ -400,6 +406,7 @@ async fn request<S: Service>(
             protocol,
             request,
             payload,
+            capability,
             deadline,
         };
         let call = pin!(service.call(incoming));

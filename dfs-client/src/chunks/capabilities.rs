@@ -1,17 +1,17 @@
 //! Shows storage nodes that the user of this mount may use a file.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::Lane;
-use dfs_common::wire::storage::{PRESENTED_MAX, StorageRequest};
-use dfs_common::{Capability, ChainId, ChainInfo, DataId, InodeId, Result};
-use futures_util::future::join_all;
+use dfs_common::wire::storage::StorageRequest;
+use dfs_common::{Capability, DataId, Result};
 use tokio::time::Instant;
 
 use super::Chunks;
-use super::delivery::{ATTEMPT, HEDGE};
+use super::delivery::ATTEMPT;
 use super::members::{Ask, Member};
+use super::wallet::{Bundle, Need};
 
 impl Chunks {
     /// The capabilities for a request. Once a node has the one for reserved numbers, writes to
@@ -39,15 +39,33 @@ impl Chunks {
         Ok(all)
     }
 
-    /// Shows these members that the user of this mount may make the request.
+    /// What a request must show, unless its node knows it. `None`: nothing.
+    pub(super) async fn bundle_for(&self, request: &StorageRequest, ask: &Ask<'_>) -> Result<Option<Arc<Bundle>>> {
+        let Some(need) = Need::of(request).filter(|_| self.network.carries_capabilities() && self.session.is_of_user())
+        else {
+            return Ok(None);
+        };
+        if let Some(bundle) = self.wallet.lock().find(self.session.id(), need) {
+            return Ok(Some(bundle));
+        }
+        Box::pin(self.new_bundle(request, ask)).await.map(Some)
+    }
+
+    async fn new_bundle(&self, request: &StorageRequest, ask: &Ask<'_>) -> Result<Arc<Bundle>> {
+        let all = self.capabilities(request, ask, ask.deadline).await;
+        let all = all.map_err(|error| error.context((ask.what)()))?;
+        Ok(self.wallet.lock().add(all))
+    }
+
+    /// After a refusal, shows these members a new capability in a request of its own, which a node
+    /// of protocol 36 needs.
     pub(super) async fn show_capability(
         &self,
         order: &[Member],
         (request, ask): (&StorageRequest, &Ask<'_>),
         time: Duration,
     ) -> Result<()> {
-        let capabilities = self.capabilities(request, ask, Instant::now() + time).await;
-        let request = StorageRequest::Present(capabilities.map_err(|error| error.context((ask.what)()))?);
+        let request = StorageRequest::Present(self.new_bundle(request, ask).await?.all().to_vec());
         let time = time.min(ATTEMPT);
         let present = async |member: Option<&Member>| {
             if let Some(&member) = member {
@@ -57,39 +75,5 @@ impl Chunks {
         // `send` asks these two. If one does not answer, neither will it answer the request.
         tokio::join!(present(order.first()), present(order.get(1)));
         Ok(())
-    }
-
-    /// Shows the nodes that the user of this mount may use these files, with one request to each.
-    /// After a failure, each read shows its own capability.
-    pub(crate) async fn present_together(&self, files: Vec<(InodeId, ChainId)>, deadline: Instant) {
-        if !self.session.is_of_user() {
-            return;
-        }
-        let issued = join_all(
-            files
-                .iter()
-                .map(|&(inode, _)| self.session.capabilities(inode, deadline)),
-        )
-        .await;
-        let table = self.routing.current();
-        let mut shown: BTreeMap<Member, Vec<Capability>> = BTreeMap::new();
-        for ((_, chain), capabilities) in files.into_iter().zip(issued) {
-            for node in table.chain(chain).into_iter().flat_map(ChainInfo::quorum_readers) {
-                if let (Some(address), Ok(capabilities)) = (table.address(node), &capabilities) {
-                    shown.entry((node, address)).or_default().extend(capabilities);
-                }
-            }
-        }
-        let present = async |(member, some): (&Member, &[Capability])| {
-            let request = StorageRequest::Present(some.to_vec());
-            drop(self.network.storage(*member, Lane::Control, &request, &[], HEDGE).await);
-        };
-        let mut presenting = Vec::new();
-        for (member, all) in &shown {
-            for some in all.chunks(PRESENTED_MAX) {
-                presenting.push(present((member, some)));
-            }
-        }
-        join_all(presenting).await;
     }
 }

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use super::members::{Ask, Member, Target, members, prefer_near};
 use super::reason::Reason;
+use super::wallet::Bundle;
 use super::{Chunks, MemberAnswer};
 use crate::routing::epoch_changed;
 
@@ -25,7 +26,7 @@ use crate::routing::epoch_changed;
 pub(super) const ATTEMPT: Duration = Duration::from_secs(4);
 
 /// A read that takes longer is sent to another member too. The first answer counts.
-pub(super) const HEDGE: Duration = Duration::from_millis(250);
+const HEDGE: Duration = Duration::from_millis(250);
 
 /// The shortest interval between two checks of a chain that cannot take a write now.
 const REPAIR_POLL: Duration = Duration::from_millis(200);
@@ -64,7 +65,15 @@ impl Chunks {
                             self.prefer_untried(&mut order, &mut tried);
                         }
                         let request = build(epoch);
-                        let sent = self.send(&order, &request, payload, ask, remaining.min(ATTEMPT));
+                        let bundle = self.bundle_for(&request, ask).await?;
+                        let remaining = ask.deadline.saturating_duration_since(Instant::now());
+                        let sent = self.send(
+                            &order,
+                            (bundle.as_deref(), &request),
+                            payload,
+                            ask,
+                            remaining.min(ATTEMPT),
+                        );
                         let answer = tokio::select! {
                             biased;
                             answer = sent => answer,
@@ -140,7 +149,7 @@ impl Chunks {
     async fn send(
         &self,
         order: &[Member],
-        request: &StorageRequest,
+        (bundle, request): (Option<&Bundle>, &StorageRequest),
         payload: &[Bytes],
         ask: &Ask<'_>,
         time: Duration,
@@ -150,7 +159,14 @@ impl Chunks {
         };
         let how = (ask.lane, Urgency::awaited_in(&self.routing.current(), ask.chain));
         let call = async |member: Member| {
-            let answer = self.network.storage_with(member, how, request, payload, time).await;
+            let shown = bundle.map_or(&[][..], |bundle| bundle.unknown_to(member.0));
+            let answer = self
+                .network
+                .storage_with(member, how, (shown, request), payload, time)
+                .await;
+            if let Some(bundle) = bundle.filter(|_| answer.is_ok()) {
+                bundle.note_shown(member.0);
+            }
             answer
                 .map(|(response, bytes)| (member.0, response, bytes))
                 .map_err(|error| error.context(format_args!("storage-{}", member.0)))

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use crate::chunks::Durability;
 use crate::leader::mismatch;
-use crate::meta::SYSTEM;
+use crate::meta::session::SYSTEM;
 use crate::mount::Mount;
 use crate::mount::state::{FileState, Reading};
 

@@ -13,7 +13,6 @@ use dfs_common::wire::storage::BlockRun;
 use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkIndex, DataId, ErrorCode, InodeId, Level, Result};
 use dfs_crypto::block::BlockCipher;
 use dfs_file::window::SEGMENT_SIZE_BYTES;
-use futures_util::FutureExt;
 use tokio::time::Instant;
 
 use crate::mount::Mount;
@@ -88,18 +87,11 @@ impl Mount {
             _ => None,
         };
         let files: Vec<SmallFile> = following.into_iter().filter_map(known).collect();
-        if files.is_empty() {
-            return;
-        }
-        let mount = Arc::clone(self);
-        let places = files.iter().map(|file| (file.inode, file.chain)).collect();
-        let presented = async move { mount.chunks.present_together(places, mount.deadline()).await };
-        let presented = presented.boxed().shared();
+
         for file in files {
-            let (mount, presented) = (Arc::clone(self), presented.clone());
+            let mount = Arc::clone(self);
             self.prefetched
                 .add(((file.inode, 0), file.calm), file.length_bytes, async move {
-                    presented.await;
                     mount.fetch_small(&file).await
                 });
         }

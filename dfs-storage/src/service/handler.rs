@@ -9,8 +9,8 @@ use dfs_common::units::{BLOCK_SIZE_BYTES, MAX_IO_SIZE_BYTES};
 use dfs_common::wire::read_digest::digest_of_blocks;
 use dfs_common::wire::storage::{FoundBy, MutateRequest, Mutation, NodeStatus, StorageRequest, StorageResponse};
 use dfs_common::{
-    BlockIndex, ChainId, ChunkId, CutEpoch, Epoch, Error, Level, MemberState, NodeName, Result, Role, RoutingTable,
-    SessionId, StorageId, UserId, layout,
+    BlockIndex, Capability, ChainId, ChunkId, CutEpoch, Epoch, Error, Level, MemberState, NodeName, Result, Role,
+    RoutingTable, SessionId, StorageId, UserId, layout,
 };
 use dfs_replica::{EPOCH_WAIT_MS, Input, session_expired, target};
 
@@ -196,6 +196,16 @@ fn neighbour(peer: NodeName) -> StorageId {
     StorageId(u32::try_from(peer.number).unwrap_or(u32::MAX))
 }
 
+/// Remembers the capabilities that a user shows.
+pub(super) fn present(node: &Node, peer: NodeName, mut shown: Vec<Capability>) -> Result<()> {
+    let user = UserId::of(peer).ok_or(RequestError::OtherRole(peer))?;
+    let key = node.driver.sessions.access_key();
+    if let Some(quorum) = &node.network.quorum {
+        shown = quorum.vouched(key, user, &shown)?;
+    }
+    node.capabilities.present(key, user, &shown)
+}
+
 /// Answers one request.
 pub(crate) async fn handle(
     node: &Arc<Node>,
@@ -206,17 +216,14 @@ pub(crate) async fn handle(
 ) -> Result<(StorageResponse, Bytes)> {
     let note = |error: &Error| node.refusals.note(peer, error);
     authorize(peer, &request).inspect_err(note)?;
-    let quorum = node.network.quorum.as_ref();
+
     proof::complete_order(node, peer, &mut request, deadline)
         .await
         .inspect_err(note)?;
     if let Some(user) = UserId::of(peer) {
         let key = node.driver.sessions.access_key();
-        if let (Some(quorum), StorageRequest::Present(shown)) = (quorum, &mut request) {
-            *shown = quorum.vouched(key, user, shown).inspect_err(note)?;
-        }
-        if let StorageRequest::Present(shown) = &request {
-            node.capabilities.present(key, user, shown).inspect_err(note)?;
+        if let StorageRequest::Present(shown) = request {
+            present(node, peer, shown).inspect_err(note)?;
             return Ok((StorageResponse::Presented, Bytes::new()));
         }
         node.capabilities.check(key, user, &request).inspect_err(note)?;

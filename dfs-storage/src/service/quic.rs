@@ -216,6 +216,13 @@ impl Service for StorageService {
 
     async fn call(&self, incoming: Incoming<StorageRequest>) -> Result<Outgoing> {
         let (peer, deadline) = (incoming.peer.name, incoming.deadline);
+        if !incoming.capability.is_empty() {
+            // Without a valid one, the request itself is refused.
+            let shown: Vec<_> = codec::decode(&incoming.capability)?;
+            if let Err(error) = handler::present(&self.node, peer, shown) {
+                self.node.refusals.note(peer, &error);
+            }
+        }
         let answer = |request, payload| self.answer(peer, request, payload, deadline);
         let (response, payload) = match incoming.request {
             StorageRequest::Writes(writes) => (batch::answer(writes, incoming.payload, answer).await?, Bytes::new()),
