@@ -19,6 +19,8 @@ pub struct WhereView {
     pub length_bytes: u64,
     pub chunk_size_bytes: Option<u32>,
     pub chunks: Vec<ChunkView>,
+    /// The metadata servers have its content, so it has no chunks.
+    pub inline: bool,
 }
 
 #[derive(Debug, Serialize, JsonSchema)]
@@ -45,5 +47,9 @@ pub(crate) async fn locate(admin: &Admin, request: &PathRequest) -> Outcome<Wher
                 chain: chain_view(&place.chain),
             })
             .collect(),
+        inline: attributes
+            .file
+            .as_ref()
+            .is_some_and(|file| file.placement.is_in_metadata()),
     })
 }

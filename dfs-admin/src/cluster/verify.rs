@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use dfs_client::AdminClient;
-use dfs_client::verify::FileReport;
+use dfs_client::verify::{FileReport, ReplicaReport};
 use dfs_command::{Failure, Outcome};
 use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceRead};
 use dfs_common::{ErrorCode, InodeId, UserId};
@@ -32,6 +32,8 @@ pub struct FileView {
     pub path: String,
     pub sound: bool,
     pub replicas: Vec<ReplicaView>,
+    /// The block of an inline file, as the metadata group returns it. No storage node is asked.
+    pub inline: Option<ReplicaView>,
     /// Chunks that could not be checked on every replica.
     pub missing: Vec<String>,
     /// Why the file could not be opened.
@@ -122,15 +124,20 @@ fn view(path: &Path, report: FileReport) -> FileView {
         replicas: report
             .replicas
             .into_iter()
-            .map(|(node, replica)| ReplicaView {
-                name: storage_name(node),
-                chunks: replica.chunks,
-                blocks: replica.blocks,
-                bad: replica.bad,
-            })
+            .map(|(node, replica)| replica_view(storage_name(node), replica))
             .collect(),
+        inline: report.inline.map(|block| replica_view("metadata".to_owned(), block)),
         missing: report.missing,
         error: None,
+    }
+}
+
+fn replica_view(name: String, report: ReplicaReport) -> ReplicaView {
+    ReplicaView {
+        name,
+        chunks: report.chunks,
+        blocks: report.blocks,
+        bad: report.bad,
     }
 }
 

@@ -2,6 +2,7 @@
 
 use clap::Args;
 use dfs_common::VolumeLimits;
+use dfs_common::inline::INLINE_MAX_BYTES;
 use dfs_common::quantity::{read_count, read_size};
 
 #[derive(Clone, Copy, Debug, Args)]
@@ -52,9 +53,26 @@ fn count(text: &str) -> Result<Limit, String> {
     limit(text, read_count).ok_or_else(|| "neither a number such as 5000 or 10k, nor none".to_owned())
 }
 
+pub(super) fn inline_size(text: &str) -> Result<u32, String> {
+    read_size(text)
+        .and_then(|bytes| u32::try_from(bytes).ok())
+        .filter(|&bytes| bytes <= INLINE_MAX_BYTES)
+        .ok_or_else(|| format!("not a size from 0 to {} KiB, such as 512 or 2K", INLINE_MAX_BYTES >> 10))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_inline_size_is_at_most_a_block() {
+        for (text, bytes) in [("0", 0), ("512", 512), ("1.5k", 1_536), ("4 KiB", 4_096)] {
+            assert_eq!(inline_size(text), Ok(bytes), "{text}");
+        }
+        for bad in ["", "-1", "4097", "4G", "none"] {
+            assert!(inline_size(bad).is_err(), "{bad}");
+        }
+    }
 
     #[test]
     fn sizes_read_as_people_write_them() {

@@ -13,7 +13,7 @@ use serde::Serialize;
 use crate::admin::Admin;
 use crate::messages::{Empty, PathRequest, Receipt};
 use crate::names::{NameOrId, find_user, user_name};
-use crate::namespace::limits::LimitArgs;
+use crate::namespace::limits::{LimitArgs, inline_size};
 use crate::paths::place::{Place, Use};
 use crate::paths::target::Target;
 
@@ -38,6 +38,9 @@ pub struct VolumeDetail {
     /// Of new files in its directory.
     pub read_level: String,
     pub write_level: String,
+    /// The longest new file that is kept in the metadata. It is 0 while a metadata disk is low, and
+    /// until the upgrade to protocol 37 is finalized.
+    pub inline_bytes: u32,
 }
 
 #[derive(Debug, Args)]
@@ -52,6 +55,10 @@ pub struct VolumeRequest {
     /// Whether the audit trail records who opens its files for reading [default: false]
     #[arg(long, value_name = "BOOL", action = ArgAction::Set)]
     pub record_opens: Option<bool>,
+    /// Transactions and gateways keep new files of up to this size in the metadata: from 0 (never)
+    /// to 4K [default: 1K]
+    #[arg(long, value_name = "SIZE", value_parser = inline_size)]
+    pub inline: Option<u32>,
 }
 
 #[derive(Debug, Args)]
@@ -71,11 +78,13 @@ pub(crate) async fn show(admin: &Admin, request: &PathRequest) -> Outcome<Volume
     let (client, volume, _) = containing(admin, &request.path, Use::Read).await?;
     let client = client.below(volume.root, None);
     let (known, root) = (client.principals().await?, client.resolve(b"").await?);
+    let inline_bytes = client.inline_limit(volume.id).await?;
     Ok(VolumeDetail {
         view: view(volume),
         owner: user_name(&known, root.uid).unwrap_or_else(|| root.uid.to_string()),
         read_level: root.policy.read.to_string(),
         write_level: root.policy.write.to_string(),
+        inline_bytes,
     })
 }
 
@@ -192,6 +201,11 @@ async fn change(admin: &Admin, arguments: &VolumeRequest, if_plain: IfPlain) -> 
                 .because(ErrorCode::Exists),
         );
     }
+    if arguments.inline.is_some() && client.upgrade_status().await?.protocol < 37 {
+        return Err(Failure::new(
+            "nothing is changed; --inline works only after: dfs upgrade finalize",
+        ));
+    }
     let owner = match &arguments.owner {
         Some(NameOrId::Name(name)) => {
             let user = find_user(&client.principals().await?, name)?.user.clone();
@@ -203,12 +217,20 @@ async fn change(admin: &Admin, arguments: &VolumeRequest, if_plain: IfPlain) -> 
     let limits = arguments
         .limits
         .applied_to(known.as_ref().map(|volume| volume.limits).unwrap_or_default());
-    let said = format!("{}: {}", path.display(), describe(limits));
+    let inline = match arguments.inline {
+        None => String::new(),
+        Some(0) => ", no new inline files".to_owned(),
+        Some(bytes) => format!(", inline files of up to {bytes} bytes"),
+    };
+    let said = format!("{}: {}{inline}", path.display(), describe(limits));
     if known.is_none() || !arguments.limits.is_empty() {
         client.set_volume(directory, VolumeChange::Limits(limits)).await?;
     }
     if let Some(record) = arguments.record_opens {
         client.set_volume(directory, VolumeChange::RecordOpens(record)).await?;
+    }
+    if let Some(bytes) = arguments.inline {
+        client.set_volume(directory, VolumeChange::InlineBytes(bytes)).await?;
     }
     if let Some((uid, gid)) = owner {
         place.set_owner(uid, gid).await?;

@@ -6,6 +6,12 @@ use dfs_command::output;
 use crate::columns::Columns;
 
 pub(crate) fn print(view: &WhereView) {
+    if view.inline {
+        let length = output::bytes(view.length_bytes);
+        output::line(&format!("{}: inode {}, {length}, inline", view.path, view.inode));
+        output::line("no chunks: its encrypted content is in the metadata, on every metadata server");
+        return;
+    }
     let chunk_size = view.chunk_size_bytes.map_or(String::new(), |size| {
         format!(", chunks of {}", output::bytes(u64::from(size)))
     });

@@ -39,6 +39,7 @@ fn print(named: &Path, views: &[FileView]) {
         let opened = view
             .replicas
             .iter()
+            .chain(&view.inline)
             .map(|it| format!("{} {} blocks", it.name, it.blocks))
             .join(", ");
         let verdict = match (view.sound, view.missing.is_empty()) {
@@ -48,7 +49,7 @@ fn print(named: &Path, views: &[FileView]) {
         };
         let opened = if opened.is_empty() { "no data" } else { &opened };
         output::line(&format!("{}: {verdict}: {opened}", view.path));
-        for replica in &view.replicas {
+        for replica in view.replicas.iter().chain(&view.inline) {
             for line in replica.bad.iter().take(SHOWN) {
                 output::line(&format!("  {}: {line}", replica.name));
             }
@@ -73,12 +74,16 @@ fn print(named: &Path, views: &[FileView]) {
             .flat_map(|view| &view.replicas)
             .map(|replica| replica.blocks)
             .sum();
+        let inline = match views.iter().filter(|view| view.inline.is_some()).count() {
+            0 => String::new(),
+            count => format!(" and {count} in the metadata"),
+        };
         let good = views.len() - bad - partly;
         let rest = [(bad, "damaged or unreadable"), (partly, "not checked on every replica")];
         let rest = rest.iter().filter(|(count, _)| *count > 0);
         let rest = rest.map(|(count, what)| format!(", {count} {what}")).join("");
         output::line(&format!(
-            "{} files with {blocks} blocks on all replicas: {good} sound{rest}",
+            "{} files with {blocks} blocks on all replicas{inline}: {good} sound{rest}",
             views.len()
         ));
     }

@@ -65,7 +65,7 @@ fn clone(arguments: &CloneArgs, [source, target]: [PathBuf; 2], own: &OwnMount) 
         output::line(&match view.copied_bytes {
             0 => format!("{}: shares {shared}", view.path),
             _ => format!(
-                "{}: shares {shared}, and {copied} are copied: the source is in another volume, was changed meanwhile, or is a clone of four clones, or the cluster has too many",
+                "{}: shares {shared}, and {copied} are copied: the source is inline or in another volume, was changed meanwhile, or is a clone of four clones, or the cluster has too many",
                 view.path
             ),
         });

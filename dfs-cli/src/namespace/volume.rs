@@ -35,6 +35,13 @@ fn print_one(detail: &VolumeDetail) {
             "opens",
             if it.records_opens { "recorded" } else { "not recorded" }.to_owned(),
         ),
+        (
+            "inline",
+            match detail.inline_bytes {
+                0 => "off".to_owned(),
+                bytes => format!("up to {}", output::bytes(u64::from(bytes))),
+            },
+        ),
     ]);
 }
 

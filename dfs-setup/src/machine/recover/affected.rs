@@ -8,6 +8,7 @@ use std::path::Path;
 use dfs_client::{AdminClient, Keys};
 use dfs_command::{Failure, Outcome, output};
 use dfs_common::config::ClusterConfig;
+use dfs_common::inline::Placement;
 use dfs_common::units::blocks_for;
 use dfs_common::wire::namespace::{Attributes, ENTRIES_MAX, FileKind, NamespaceAnswer, NamespaceRead};
 use dfs_common::{ErrorCode, InodeId, RetryClass};
@@ -90,7 +91,9 @@ async fn harm(
     let is_recent = record
         .last_change
         .is_none_or(|last| file.ctime.nanos >= last.nanos - RECENT_NS);
-    Ok((has_old_chain || is_recent || fresh.is_some()).then_some(Harm::MayBeOld))
+    // A move leaves the ctime alone. If its end is lost, the row hides the writes that followed.
+    let is_moving = file.file.as_ref().is_some_and(|it| it.placement == Placement::Moving);
+    Ok((has_old_chain || is_recent || is_moving || fresh.is_some()).then_some(Harm::MayBeOld))
 }
 
 /// The directories that are still to be listed, each with its path and the next cookie.
