@@ -188,10 +188,20 @@ def the_javascript_sdks_checksum_of_no_body_is_ignored():
 
 
 @case
-def metadata_follows_the_content():
+def metadata_follows_inline_content():
+    metadata_follows(b"x" * 9)
+
+
+@case
+def metadata_follows_staged_content():
+    metadata_follows(b"x" * 2_000)
+    metadata_follows(b"x" * 5_000)
+
+
+def metadata_follows(body):
     bucket = Bucket.new()
     for key in "rewritten", "appended", "truncated", "in-place", "original":
-        bucket.put(key, Metadata={"md5": "old"}, ContentEncoding="gzip", ContentType="text/css", Tagging="a=b")
+        bucket.put(key, body, Metadata={"md5": "old"}, ContentEncoding="gzip", ContentType="text/css", Tagging="a=b")
     (bucket.path / "rewritten").write_text("new")
     with (bucket.path / "appended").open("a") as file:
         file.write("more")

@@ -120,7 +120,8 @@ class History:
         return self.random.choice(bucket.files() * 8 + KEYS)
 
     def new_content(self):
-        return b"<%d>" % len(self.log) * self.random.randint(1, 3)
+        """It is inline, staged after the gateway has received it, or streamed."""
+        return (b"<%d>" % len(self.log)).ljust(self.random.choice([0, 2_000, 5_000]), b".")
 
     def count_grant(self, is_ordinary):
         if not is_ordinary:

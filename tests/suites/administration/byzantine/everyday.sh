@@ -15,6 +15,8 @@ work() {
     flock "$M/log$1" sh -c "! flock -n two/log$1 true"
     echo "mine$1" > "user/v/f$1"; sync "user/v/f$1"; is "$(cat "$M/v/f$1")" "mine$1"; fails denied touch user/not-mine
     dfs snapshot create "$M/v" --name "s$1" > /dev/null; echo later > "two/v/f$1"; is "$(cat "user/v/.snapshots/s$1/f$1")" "mine$1"
+    mkdir "$M/v/t$1"; dfs txn run "$M/v/t$1" -- sh -c 'echo small > f'; says 'sound: metadata' dfs verify "$M/v/t$1/f"
+    is "$(cat "user/v/t$1/f")" small; echo more >> "two/v/t$1/f"; is "$(xargs < "user/v/t$1/f")" 'small more'
     rm "$M/moved$1"; soon sh -c 'dfs status -o json | jq -e ".orphans == 0"'
 }
 work 1

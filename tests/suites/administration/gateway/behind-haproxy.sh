@@ -23,9 +23,9 @@ boto <<'END'
 s3 = client("alice", "FRONT")
 def write(n):
     end = time.time() + 6
-    while time.time() < end: s3.put_object(Bucket="synced", Key=f"busy{n}", Body=b"x" * 100_000)
+    while time.time() < end: s3.put_object(Bucket="synced", Key=f"busy{n}", Body=b"x" * (100_000 if n < 4 else 100))
 subprocess.Popen("sleep 2; kill $THREE_pid", shell=True)
-together(write, range(4))
+together(write, range(6))
 END
 # shellcheck disable=SC2154 # `gateway` sets it.
 wait "$THREE_pid"

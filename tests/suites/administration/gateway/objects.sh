@@ -32,21 +32,26 @@ two.complete_multipart_upload(**U, MultipartUpload={"Parts": [{"PartNumber": n, 
 s3.copy_object(**B, Key="copy", CopySource="first/large")
 same((get("large"), get("copy")), (b"".join(parts),) * 2)
 
-def race(n): return code((s3, two)[n % 2].put_object, **B, Key="race", Body=b"%d" % n, IfNoneMatch="*")
+# A body is inline, staged after the gateway has received it, or streamed.
+SIZES = 1, 2_000, 5_000
+racer = lambda n: bytes([n]) * SIZES[n % 3]
+def race(n): return code((s3, two)[n % 2].put_object, **B, Key="race", Body=racer(n), IfNoneMatch="*")
 answers = together(race, range(32))
-same((answers.count(None), answers.count("PreconditionFailed"), get("race")), (1, 31, b"%d" % answers.index(None)))
+same((answers.count(None), answers.count("PreconditionFailed"), get("race")), (1, 31, racer(answers.index(None))))
 
 os.symlink("/", f"{M}/first/out"); open(f"{M}/secret", "w").write("x"); os.symlink("../secret", f"{M}/first/leak")
 same([code(get, key=key) for key in ("out/secret", "leak")], ["NoSuchKey"] * 2)
 same([code(s3.put_object, **B, Key=key, Body=b"x") for key in ("../up", "x//y", "nul\0")], ["InvalidArgument"] * 3)
-same([code(s3.put_object, **B, Key=key, Body=b"x") for key in ("a0/below", "a0/far/below", "a")], ["KeyConflict"] * 3)
-for body in b"", b"x", b"": s3.put_object(**B, Key="b", Body=body)
-same(code(s3.put_object, **B, Key="wrong", Body=b"x", ChecksumCRC32="AAAAAA=="), "BadDigest")
-same(code(s3.put_object, **B, Key="wrong", Body=b"x", ContentMD5="A" * 22 + "=="), "BadDigest")
-url = urllib.parse.urlparse(s3.generate_presigned_url("put_object", {**B, "Key": "wrong"}))
-with socket.create_connection((url.hostname, url.port)) as cut:
-    cut.sendall(f"PUT {url.path}?{url.query} HTTP/1.1\r\nHost: {url.netloc}\r\nContent-Length: 9\r\n\r\nhalf".encode())
-    cut.shutdown(socket.SHUT_WR); cut.recv(99)
+for size in SIZES:
+    same([code(s3.put_object, **B, Key=key, Body=bytes(size)) for key in ("a0/below", "a0/far/below", "a")], ["KeyConflict"] * 3)
+    for body in b"", bytes(size), b"": s3.put_object(**B, Key="b", Body=body)
+    same(code(s3.put_object, **B, Key="wrong", Body=bytes(size), ChecksumCRC32="AAAAAA=="), "BadDigest")
+    same(code(s3.put_object, **B, Key="wrong", Body=bytes(size), ContentMD5="A" * 22 + "=="), "BadDigest")
+    url = urllib.parse.urlparse(s3.generate_presigned_url("put_object", {**B, "Key": "wrong"}))
+    with socket.create_connection((url.hostname, url.port)) as cut:
+        cut.sendall(f"PUT {url.path}?{url.query} HTTP/1.1\r\nHost: {url.netloc}\r\nContent-Length: {size + 5}\r\n\r\n".encode() + bytes(size))
+        cut.shutdown(socket.SHUT_WR); cut.recv(99)
+    same(code(bob.put_object, **B, Key="bobs", Body=bytes(size)), "AccessDenied")
 same((code(get, key="wrong"), code(s3.put_bucket_policy, **B, Policy="{}")), ("NoSuchKey", "MalformedPolicy"))
 
 same([code(bob.put_object, **B, Key="bobs"), code(bob.delete_object, **B, Key="b")], ["AccessDenied"] * 2)

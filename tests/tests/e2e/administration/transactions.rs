@@ -9,7 +9,10 @@ use super::script;
 
 #[test]
 fn a_command_changes_everything_or_nothing() {
-    script(&DevCluster::up(), "transactions/commands");
+    let cluster = DevCluster::up();
+    // The second script kills a client, whose session would delay snapshots and rotations.
+    script(&cluster, "transactions/inline");
+    script(&cluster, "transactions/commands");
 }
 
 #[test]

@@ -128,10 +128,18 @@ fn everything_works(site: &Site) {
         site.sh("dfs keys rotate mnt/project --wait && dfs verify mnt/project");
     }
     site.sh("dfs audit export trail && dfs audit verify trail --ca data/credentials/ca.pem");
+    let is_put_inline = || {
+        site.sh("mkdir -p mnt/by-txn && dfs txn run mnt/by-txn -- sh -c 'echo line >> small'");
+        site.sh("dfs where mnt/by-txn/small -o json | jq -j .inline") == "true"
+    };
+    assert!(!is_put_inline());
+    assert!(refusal("dfs volume set mnt/project --inline 2K").contains("dfs upgrade finalize"));
     let is_open = "(dfs health || true) | grep -c UPGRADE_OPEN";
     site.sh(&format!("{is_open} && dfs upgrade finalize --force && ! {is_open}"));
+    assert!(is_put_inline());
     // What this program has written to the old directories opens too.
     site.sh(&step("releases-stop", &[]));
     site.up("");
     assert_eq!(site.sh("cat mnt/project/new mnt/project/plan"), "new\nplan\n");
+    assert_eq!(site.sh("cat mnt/by-txn/small"), "line\nline\n");
 }
