@@ -310,6 +310,10 @@ impl Chunks {
             }
         }
         match self.read_from(target, level, request, avoid, deadline).await {
+            // A member that lags would show zeros for an inline file that has just moved.
+            Ok(found) if level == Level::One && found.version.is_none() && chunk.index.0 == 0 && avoid.is_empty() => {
+                self.read_from(Target::Head, level, request, &[], deadline).await
+            }
             // If even the head has an older version, the newest was lost with an earlier head.
             Err(error) if error.code == ErrorCode::Behind => {
                 let answer = self.read_from(Target::Head, level, request, &[], deadline).await;

@@ -77,9 +77,10 @@ impl Client {
                     .put(Region::Directory(directory), InlineLimit::Bytes(0));
             }
         }
+        // Staging waits for the inodes of removed files.
         matches!(
             error.code,
-            ErrorCode::NotSupported | ErrorCode::KeyMisbound | ErrorCode::NoKey
+            ErrorCode::QuotaExceeded | ErrorCode::NotSupported | ErrorCode::KeyMisbound | ErrorCode::NoKey
         )
     }
 }

@@ -74,7 +74,7 @@ const ALL: &[Long] = &[
         run: |more| harness("changes", more),
     },
     Long {
-        name: "operations",
+        name: "mixed",
         takes: "6 min",
         what: "the same with four reads at the leader for each change, and 10,000 operations a second",
         run: |more| harness("changes", &with(&["--reads", "4"], more)),

@@ -108,6 +108,8 @@ async fn one(
     match check.await {
         Ok(report) => Ok(Some(view(&file.path, report))),
         Err(error) if error.code == ErrorCode::NotFound && file.entry().await?.is_none() => Ok(None),
+        // It was removed or replaced since its lookup.
+        Err(error) if error.code == ErrorCode::StaleInode => Ok(None),
         Err(error) if error.retry_class() == dfs_common::RetryClass::Fatal => Ok(Some(FileView {
             sound: false,
             error: Some(error.to_string()),

@@ -66,14 +66,7 @@ impl Chunks {
                         }
                         let request = build(epoch);
                         let bundle = self.bundle_for(&request, ask).await?;
-                        let remaining = ask.deadline.saturating_duration_since(Instant::now());
-                        let sent = self.send(
-                            &order,
-                            (bundle.as_deref(), &request),
-                            payload,
-                            ask,
-                            remaining.min(ATTEMPT),
-                        );
+                        let sent = self.send((&order, epoch), (bundle.as_deref(), &request), payload, ask);
                         let answer = tokio::select! {
                             biased;
                             answer = sent => answer,
@@ -85,14 +78,7 @@ impl Chunks {
                             }
                         };
                         match answer {
-                            Ok((node, response, payload)) => {
-                                return Ok(MemberAnswer {
-                                    node,
-                                    epoch,
-                                    response,
-                                    payload,
-                                });
-                            }
+                            Ok(answer) => return Ok(answer),
                             Err(error) if error.code == ErrorCode::NoCapability && shown < SHOWN_MAX => {
                                 shown += 1;
                                 self.show_capability(&order, (&request, ask), remaining).await?;
@@ -148,12 +134,12 @@ impl Chunks {
     /// Sends the request to the first member of `order`, and a slow read also to the second.
     async fn send(
         &self,
-        order: &[Member],
+        (order, epoch): (&[Member], Epoch),
         (bundle, request): (Option<&Bundle>, &StorageRequest),
         payload: &[Bytes],
         ask: &Ask<'_>,
-        time: Duration,
-    ) -> Result<(StorageId, StorageResponse, Bytes)> {
+    ) -> Result<MemberAnswer> {
+        let time = ask.deadline.saturating_duration_since(Instant::now()).min(ATTEMPT);
         let Some(&first) = order.first() else {
             return Err(Reason::NobodyToAsk(ask.chain).into());
         };
@@ -168,7 +154,12 @@ impl Chunks {
                 bundle.note_shown(member.0);
             }
             answer
-                .map(|(response, bytes)| (member.0, response, bytes))
+                .map(|(response, payload)| MemberAnswer {
+                    node: member.0,
+                    epoch,
+                    response,
+                    payload,
+                })
                 .map_err(|error| error.context(format_args!("storage-{}", member.0)))
         };
         let primary = call(first);

@@ -11,7 +11,7 @@ use dfs_common::{AccessEpoch, Capability, CutEpoch, DataId, SessionId, SnapshotS
 use lru::LruCache;
 use parking_lot::Mutex;
 
-const FILES_MAX: NonZeroUsize = NonZeroUsize::new(16_384).unwrap();
+const FILES_MAX: NonZeroUsize = NonZeroUsize::new(4_096).unwrap();
 /// Files of an earlier reservation may still be written.
 const RESERVATIONS_MAX: usize = 4;
 
@@ -83,7 +83,7 @@ pub(super) struct Wallet {
 impl Wallet {
     pub(super) fn new() -> Self {
         Self {
-            files: LruCache::sparse(FILES_MAX),
+            files: LruCache::new(FILES_MAX),
             reserved: Vec::new(),
             epoch: AccessEpoch(0),
         }

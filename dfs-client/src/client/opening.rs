@@ -188,11 +188,10 @@ impl Client {
             file.inner.lock().note_created();
         } else {
             opening.file = Some(Arc::clone(&file));
-            if attributes
-                .rights
-                .is_none_or(|may| may.write || may.uid == attributes.uid)
-            {
-                mount.move_to_chain(&file, mount.deadline()).await?;
+            match mount.move_to_chain(&file, mount.deadline()).await {
+                // The caller may still read it.
+                Err(error) if error.code == dfs_common::ErrorCode::AccessDenied => {}
+                moved => moved?,
             }
             commit_length(mount, &file, mount.deadline()).await;
         }
@@ -200,7 +199,7 @@ impl Client {
         let view = file.inner.lock().view(&attributes);
         let both = OpenMode {
             read: true,
-            write: true,
+            write: !file.may_be_inline(),
             ..OpenMode::default()
         };
         Ok((view, mount.add_handle(file, both, Some(attributes.change))))

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use crate::chunks::Durability;
 use crate::leader::mismatch;
-use crate::meta::session::SYSTEM;
+use crate::meta::SYSTEM;
 use crate::mount::Mount;
 use crate::mount::state::{FileState, Reading};
 
@@ -114,7 +114,9 @@ impl Mount {
             );
             match written.await {
                 // The other copy may not be durable, so it is not relied on.
-                Err(error) if matches!(error.code, ErrorCode::ConditionFailed | ErrorCode::StaleCut) => {}
+                Err(error) if error.code == ErrorCode::ConditionFailed => {}
+                // Only a file that has moved is ever cut.
+                Err(error) if error.code == ErrorCode::StaleCut => break,
                 written => return written.map(drop),
             }
             let found = self

@@ -114,6 +114,7 @@ fn redirect(shared: &Shared) -> MetaResponse {
 /// Answers what only the leader may answer. Each kind of request has a function of its own.
 async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: Duration) -> Result<MetaResponse> {
     standby::check(shared, peer, &request)?;
+    let paths_if = |wanted| if wanted { Paths::Searched } else { Paths::Omitted };
     let wait = |wait_ms: u32| Duration::from_millis(u64::from(wait_ms)).min(time);
     match request {
         MetaRequest::Update(update) => updates::answer(shared, peer, update, time).await,
@@ -158,10 +159,7 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
             conflict,
             end_bytes,
         } => chains::reconciled(shared, peer, (chain, node), (chunk, end_bytes), conflict, time).await,
-        MetaRequest::Conflicts { after, limit, paths } => {
-            let paths = if paths { Paths::Searched } else { Paths::Omitted };
-            conflicts::list(shared, after, limit, paths).await
-        }
+        MetaRequest::Conflicts { after, limit, paths } => conflicts::list(shared, after, limit, paths_if(paths)).await,
         MetaRequest::Keys(request) => keys::answer(shared, peer, request, time).await.map(MetaResponse::Keys),
         MetaRequest::Revoked => certificates::list(shared).await,
         MetaRequest::DataOwners(data) => chains::data_owners(shared, data).await,

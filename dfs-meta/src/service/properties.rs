@@ -115,7 +115,7 @@ pub(crate) fn properties(request: &MetaRequest) -> Properties {
         R::Read { session, reads } | R::Leased(LeasedRequest::Read { session, reads }) => {
             of(*session, READ).timed(Read).short(0).pages(reads.iter().filter(|it| it.is_long()).count())
         }
-        R::Capability { session, .. } | R::ReservedCapability(Hold { session, .. }) => of(*session, READ).timed(Read).short(0),
+        R::Capability { session, .. } | R::ReservedCapability(Hold { session, .. }) | R::Inline(session, InlineRequest::Block(_)) => of(*session, READ).timed(Read).short(0),
         R::Reserve { session, .. } => of(*session, HOLD).timed(Lease).short(1),
         R::AllowInodes(it) => of(it.hold.session, HOLD).timed(Lease).short(1),
         R::Hold(it) => of(it.hold.session, HOLD).timed(Lease).short(1).pages(1),
@@ -136,7 +136,6 @@ pub(crate) fn properties(request: &MetaRequest) -> Properties {
         R::Inline(session, InlineRequest::Limit(_)) => of(*session, READ).untimed().short(0),
         R::Inline(session, InlineRequest::Files { claim: Some(_), names }) => of(*session, READ).waiting().short(0).pages(names.len() / 16),
         R::Inline(session, InlineRequest::Files { names, .. }) => of(*session, READ).timed(Read).short(0).pages(names.len() / 16),
-        R::Inline(session, InlineRequest::Block(_)) => of(*session, READ).timed(Read).short(0),
         R::Trash { session, .. } => of(*session, READ).pages(1),
         R::FileEvents { wait_ms: 0, .. } => from(Mounts, READ).untimed().short(0).pages(1),
         R::FileEvents { .. } => from(Mounts, READ).waiting().short(0).pages(1),

@@ -55,17 +55,10 @@ pub(crate) fn apply<S: Rows + ?Sized>(tx: &mut Transaction<'_, '_, S>, op: &Name
             mode,
             rdev,
             key,
-        } => create::mknod(
-            tx,
-            *parent,
-            name,
-            *mode,
-            create::Node {
-                kind: *kind,
-                rdev: *rdev,
-                key: key.as_ref(),
-            },
-        ),
+        } => {
+            let (kind, rdev, key) = (*kind, *rdev, key.as_ref());
+            create::mknod(tx, *parent, name, *mode, create::Node { kind, rdev, key })
+        }
         NamespaceOp::Symlink { parent, name, target } => create::symlink(tx, *parent, name, target),
         NamespaceOp::Link { inode, parent, name } => link::link(tx, *inode, *parent, name),
         NamespaceOp::Unlink { parent, name } => unlink::unlink(tx, *parent, name),

@@ -3,6 +3,7 @@
 use dfs_common::access::{DataPlace, FIRST_USER};
 use dfs_common::actor::Actor;
 use dfs_common::clone::Layer;
+use dfs_common::inline::Placement;
 use dfs_common::wire::meta::ChangeRequest;
 use dfs_common::wire::namespace::{AccessAnswer, NamespaceAnswer, NamespaceRead};
 use dfs_common::{
@@ -163,7 +164,9 @@ impl<S: Store> State<S> {
             }
             let (allowed, data) = data_rights(&Checker::new(rows, self.hasher.as_ref(), session, &user), inode)?;
             let is_standby = cache.snapshots.protection.standby.is_some();
-            Ok(key.grant(id, session, data, (allowed.0, allowed.1 && !is_standby)))
+            // No purge would remove what is written to its chain.
+            let is_inline = InodeRow::get(rows, inode)?.is_some_and(|row| row.placement() == Placement::Inline);
+            Ok(key.grant(id, session, data, (allowed.0, allowed.1 && !is_standby && !is_inline)))
         })())
     }
 

@@ -166,7 +166,12 @@ pub(crate) async fn put_part(
     let mut writing = begin(bucket, &upload, input.part_number, body.length).await?;
     let keyed = keyed.of_parts([(writing.size, writing.nonce)]);
     let digests = body
-        .receive(&bucket.visitor, Some(&mut writing.staged), algorithm, keyed.cipher()?)
+        .receive(
+            &bucket.visitor,
+            Sink::File(&mut writing.staged),
+            algorithm,
+            keyed.cipher()?,
+        )
         .await?;
     finish(bucket, &upload, writing, &digests, &keyed).await?;
     Ok(keyed.answer(with_checksum!(

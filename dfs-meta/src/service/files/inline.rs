@@ -9,7 +9,7 @@ use dfs_common::wire::meta::MetaResponse;
 use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceRead};
 use dfs_common::wire::transaction::TransactionAnswer;
 use dfs_common::{ErrorCode, InodeId, NodeName, Result, SessionId, UserId, ValidName, VolumeId};
-use dfs_namespace::Open;
+use dfs_namespace::command::Open;
 use dfs_net::BoxFuture;
 use tokio::time::Instant;
 

@@ -44,6 +44,15 @@ fn path(account: usize) -> String {
     format!("accounts/{account}")
 }
 
+/// Every third one is too long for the metadata, so that commits mix both kinds of files.
+fn content(value: &impl serde::Serialize) -> io::Result<Vec<u8>> {
+    let mut bytes = serde_json::to_vec(value)?;
+    if random().is_multiple_of(3) {
+        bytes.resize(bytes.len() + 2_000, b' ');
+    }
+    Ok(bytes)
+}
+
 async fn read(tx: &mut Transaction, account: usize) -> io::Result<Version> {
     Ok(serde_json::from_slice(&tx.read(path(account)).await?)?)
 }
@@ -104,13 +113,12 @@ async fn transfer(
         tx = dfs.begin("transfer");
     }
     let [debit, credit] = transfer.after(id);
-    tx.write(format!("receipts/{id}"), serde_json::to_vec(&transfer)?)
-        .await?;
-    tx.write(path(accounts[0]), serde_json::to_vec(&debit)?).await?;
+    tx.write(format!("receipts/{id}"), content(&transfer)?).await?;
+    tx.write(path(accounts[0]), content(&debit)?).await?;
     if bug == Some(Bug::Torn) {
         std::mem::replace(&mut tx, dfs.begin("transfer")).commit().await?;
     }
-    tx.write(path(accounts[1]), serde_json::to_vec(&credit)?).await?;
+    tx.write(path(accounts[1]), content(&credit)?).await?;
     if bug == Some(Bug::EarlyAck) {
         note(&Note::Acknowledged(id))?;
     }
