@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use dfs_backup::Cluster;
+use dfs_client::fs::FileSystem;
 use dfs_client::{IfExists, OpenMode, SyncScope};
 use dfs_common::wire::namespace::{Attributes, Caller, FileKind, RenameMode, SetAttributes, XattrMode};
 use dfs_common::wire::snapshots::SnapshotChange;
@@ -92,6 +93,17 @@ impl<'a> Editor<'a> {
             .1)
     }
 
+    async fn put(&self, directory: Pick, name: char) -> Result<()> {
+        let dfs = FileSystem::from(self.cluster.client.clone());
+        let mut transaction = dfs.begin_at(self.directory(directory), "put");
+        // All have one length, so that only the content tells them apart.
+        let committed = Box::pin(async move {
+            transaction.write(name.to_string(), vec![self.value; 700]).await?;
+            transaction.commit().await
+        });
+        committed.await.map_err(|_| ErrorCode::InvalidArgument.into())
+    }
+
     async fn close<T>(&self, handle: FileHandleId, outcome: Result<T>) -> Result<()> {
         let flushed = self.cluster.client.flush(handle).await;
         self.cluster.client.release(handle).and(flushed).and(outcome.map(drop))
@@ -168,6 +180,7 @@ impl<'a> Editor<'a> {
                 .await
                 .map(drop),
             Change::Create(at, name, offset) => self.write(self.create(at, name).await?, offset).await,
+            Change::Put(at, name) => self.put(at, name).await,
             Change::Symlink(at, name) => client
                 .symlink(ROOT, self.directory(at), &name_of(name), &[self.value])
                 .await

@@ -1,7 +1,46 @@
 //! Histories that are too rare for the search of the gate.
 
+use dfs_common::InodeId;
+use dfs_common::inline::Placement;
+
+use crate::changes::Editor;
 use crate::run;
+use crate::servers::Servers;
 use crate::steps::{Change, Step};
+
+/// A history ignores refused changes, so it would not notice if it had no inline files.
+#[tokio::test(start_paused = true)]
+async fn a_put_is_inline_until_it_is_changed() {
+    let servers = Servers::start(1);
+    let mount = Box::pin(servers.connect()).await;
+    for (change, placement) in [
+        (Change::Put(0, 'a'), Placement::Inline),
+        (Change::Truncate(0, 10), Placement::Chains),
+    ] {
+        let before = Editor::new(&servers, &mount.cluster, InodeId::ROOT, 1).await;
+        Box::pin(before.apply(change)).await.unwrap();
+        let after = Editor::new(&servers, &mount.cluster, InodeId::ROOT, 1).await;
+        assert_eq!(after.file(0).unwrap().file.as_ref().unwrap().placement, placement);
+    }
+}
+
+#[test]
+fn backups_and_rollbacks_follow_an_inline_file_to_its_chain() {
+    for changes in [
+        [Change::Truncate(0, 0), Change::Truncate(0, 700)],
+        [Change::Truncate(0, 0), Change::Write(0, 2_097_159)],
+        [Change::Truncate(0, 10), Change::Truncate(0, 20_000)],
+        [Change::Punch(0, 0), Change::Own(0, 1)],
+        [Change::WriteAndDie(0), Change::Put(0, 'b')],
+        [Change::Put(0, 'a'), Change::Link(0, 0, 'b')],
+        [Change::Remove(0), Change::Mkdir(0, 'a')],
+    ] {
+        let mut steps = vec![Step::Change(Change::Put(0, 'a')), Step::Backup, Step::Snapshot(0)];
+        steps.extend(changes.map(Step::Change));
+        steps.extend([Step::Backup, Step::RollBack(60), Step::Backup]);
+        assert_eq!(run(1, &steps), Ok(()), "{changes:?}");
+    }
+}
 
 #[test]
 fn the_policy_of_a_symlink_is_no_difference() {

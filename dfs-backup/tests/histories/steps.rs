@@ -8,6 +8,8 @@ pub enum Change {
     Mkdir(Pick, char),
     /// With a write at this offset.
     Create(Pick, char, u64),
+    /// A transaction writes a file that is small enough to be inline.
+    Put(Pick, char),
     Symlink(Pick, char),
     Fifo(Pick, char),
     Clone(Pick, Pick, char),
@@ -82,7 +84,8 @@ impl Dice {
         let some = (number > 0).then_some(number);
         match self.below(36) {
             0..=3 => Change::Mkdir(one, name),
-            4..=9 => Change::Create(one, name, offset),
+            4..=7 => Change::Create(one, name, offset),
+            8 | 9 => Change::Put(one, name),
             10 => Change::Symlink(one, name),
             11 => self.one_of(&[Change::Fifo(one, name), Change::Clone(one, other, name)]),
             12 | 13 => Change::Write(one, offset),

@@ -72,10 +72,13 @@ impl Site {
         cluster.attributes(made.inode).await.unwrap().inode
     }
 
-    /// Makes the data of a file unreadable. Returns whether it has more than holes.
+    /// Makes the data of a file unreadable. Returns whether its chains have more than holes.
     async fn damage(&self, path: &[ValidName], file: Pick) -> bool {
         let editor = Editor::new(&self.servers, &self.mount.cluster, self.top(path).await, 0).await;
         let Ok(file) = editor.file(file) else { return false };
+        if file.file.as_ref().is_some_and(|it| it.placement.is_in_metadata()) {
+            return false;
+        }
         let mut has_data = false;
         let note = |bytes: std::ops::Range<u64>| has_data |= !bytes.is_empty();
         self.mount.cluster.client.find_ranges(file, None, note).await.unwrap();

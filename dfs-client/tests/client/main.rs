@@ -13,6 +13,7 @@ mod conflicts;
 mod files;
 mod harness;
 mod holds;
+mod inline;
 mod late_answers;
 mod lying_nodes;
 mod model;

@@ -31,6 +31,7 @@ use dfs_consensus::Leadership;
 mod audit;
 mod caching;
 mod greed;
+mod inline;
 mod leading;
 mod sessions;
 mod updates;

@@ -9,7 +9,7 @@ use crate::testing::{Bench, key, name};
 
 const ROOT: InodeId = InodeId::ROOT;
 
-fn step(path: &str, action: Action) -> Step {
+pub(super) fn step(path: &str, action: Action) -> Step {
     Step {
         path: path.split('/').map(name).collect(),
         action,
@@ -37,7 +37,7 @@ fn put(bench: &mut Bench, path: &str, number: u64) -> Step {
 }
 
 /// As if the leader had recalled the leases of all inodes.
-fn atomic(guards: Vec<Guard>, steps: Vec<Step>) -> Atomic {
+pub(super) fn atomic(guards: Vec<Guard>, steps: Vec<Step>) -> Atomic {
     Atomic {
         root: ROOT,
         guards,
@@ -47,7 +47,7 @@ fn atomic(guards: Vec<Guard>, steps: Vec<Step>) -> Atomic {
     }
 }
 
-fn commit(bench: &mut Bench, atomic: Atomic) -> Result<(), ErrorCode> {
+pub(super) fn commit(bench: &mut Bench, atomic: Atomic) -> Result<(), ErrorCode> {
     bench.change(NamespaceOp::Atomic(atomic.into())).map(drop)
 }
 

@@ -17,7 +17,7 @@ use crate::testing::Bench;
 
 const LENGTH: u64 = 1 << 20;
 
-fn keep(bench: &mut Bench, source: InodeId, target: InodeId) -> Result<BaseId, ErrorCode> {
+pub(super) fn keep(bench: &mut Bench, source: InodeId, target: InodeId) -> Result<BaseId, ErrorCode> {
     let found = bench.stat(source)?;
     let file = found.file.unwrap();
     let layer = Layer {
@@ -48,7 +48,7 @@ fn keep(bench: &mut Bench, source: InodeId, target: InodeId) -> Result<BaseId, E
     }
 }
 
-fn share(bench: &mut Bench, inode: InodeId, base: BaseId, range: Range<u64>) -> Result<(), ErrorCode> {
+pub(super) fn share(bench: &mut Bench, inode: InodeId, base: BaseId, range: Range<u64>) -> Result<(), ErrorCode> {
     let share = Share {
         base,
         key: WrappedKey::default(),

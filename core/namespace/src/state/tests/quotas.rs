@@ -16,14 +16,14 @@ use crate::testing::{Bench, ROOT};
 
 const FULL: ErrorCode = ErrorCode::QuotaExceeded;
 
-fn change(bench: &mut Bench, directory: InodeId, change: VolumeChange) -> Result<(), ErrorCode> {
+pub(super) fn change(bench: &mut Bench, directory: InodeId, change: VolumeChange) -> Result<(), ErrorCode> {
     match bench.submit(CommandKind::ChangeVolume { directory, change }) {
         Outcome::Administered(done) => done.map_err(|error| error.code),
         other => panic!("{other:?}"),
     }
 }
 
-fn volume_with(quotas: &[(Account, Option<u64>, Option<u64>)]) -> (Bench, InodeId) {
+pub(super) fn volume_with(quotas: &[(Account, Option<u64>, Option<u64>)]) -> (Bench, InodeId) {
     let mut bench = Bench::new();
     let top = bench.mkdir(InodeId::ROOT, "volume").unwrap().inode;
     change(&mut bench, top, VolumeChange::Limits(VolumeLimits::default())).unwrap();

@@ -23,7 +23,7 @@ fn rename(from: &str, to: &str) -> NamespaceOp {
 }
 
 impl Bench {
-    fn with_trash() -> Self {
+    pub(super) fn with_trash() -> Self {
         let mut bench = Self::new();
         let change = PolicyChange {
             trash: Some(KEPT),
@@ -33,7 +33,7 @@ impl Bench {
         bench
     }
 
-    fn trash(&self) -> Vec<TrashEntry> {
+    pub(super) fn trash(&self) -> Vec<TrashEntry> {
         let (all, next) = self
             .state
             .trash((dfs_common::SessionId::SYSTEM, TOP), None, 100)
@@ -56,7 +56,7 @@ impl Bench {
         all
     }
 
-    fn restore(&mut self, id: TrashId, parent: InodeId, text: &str) -> Result<Attributes, ErrorCode> {
+    pub(super) fn restore(&mut self, id: TrashId, parent: InodeId, text: &str) -> Result<Attributes, ErrorCode> {
         let name = name(text);
         self.entry(NamespaceOp::Restore {
             id,
@@ -74,7 +74,7 @@ impl Bench {
         }
     }
 
-    fn empty(&mut self, entries: Vec<TrashId>) {
+    pub(super) fn empty(&mut self, entries: Vec<TrashId>) {
         let done = self.submit(CommandKind::EmptyTrash(entries));
         assert_eq!(done, Outcome::Administered(Ok(())));
     }
