@@ -1,22 +1,22 @@
 //! Delivers a request to a chain: to the right member, in the right epoch, and again until it is
 //! answered.
 
-use std::sync::{Arc};
-use std::time::{Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
-use bytes::{Bytes};
+use bytes::Bytes;
+use dfs_common::level::REPLICATION_TARGET;
+use dfs_common::wire::storage::StorageRequest;
 use dfs_common::{ChainId, Epoch, Error, ErrorCode, Result, RetryClass, RoutingTable, StorageId};
-use dfs_common::level::{REPLICATION_TARGET};
-use dfs_common::wire::storage::{StorageRequest};
-use dfs_file::retry::{Step, self};
+use dfs_file::retry::{self, Step};
 use dfs_net::{BoxFuture, Urgency};
-use tokio::time::{Instant};
+use tokio::time::Instant;
 
-use crate::routing::{epoch_changed};
-use super::{Chunks, MemberAnswer};
 use super::members::{Ask, Member, Target, members, prefer_near};
-use super::reason::{Reason};
-use super::wallet::{Bundle};
+use super::reason::Reason;
+use super::wallet::Bundle;
+use super::{Chunks, MemberAnswer};
+use crate::routing::epoch_changed;
 
 /// How long one replica may take to answer. It may have to wait for a pending write or a slow disk.
 /// A dead one is noticed sooner, by its connection or by the chain's new epoch.

@@ -81,6 +81,7 @@ impl Properties {
     const fn untimed(self) -> Self { Self { metric: None, ..self } }
     const fn waiting(self) -> Self { Self { waits: true, ..self.untimed() } }
     const fn pages(self, pages: usize) -> Self { Self { pages, ..self } }
+    const fn background(self) -> Self { Self { class: Class::Background, ..self } }
     const fn for_one(self) -> Self { Self { is_for_one: true, ..self } }
     /// Programs cause any number of these, and renewals of leases must not wait for them.
     const fn short(self, changes: usize) -> Self { Self { class: Class::Short, changes, ..self } }
@@ -137,12 +138,12 @@ pub(crate) fn properties(request: &MetaRequest) -> Properties {
         R::Inline(session, InlineRequest::Files { claim: Some(_), names }) => of(*session, READ).waiting().short(0).pages(names.len() / 16),
         R::Inline(session, InlineRequest::Files { names, .. }) => of(*session, READ).timed(Read).short(0).pages(names.len() / 16),
         R::Trash { session, .. } => of(*session, READ).pages(1),
-        R::FileEvents { wait_ms: 0, .. } => from(Mounts, READ).untimed().short(0).pages(1),
-        R::FileEvents { .. } => from(Mounts, READ).waiting().short(0).pages(1),
+        R::FileEvents { wait_ms: 0, .. } => from(Mounts, READ).untimed().background().pages(1),
+        R::FileEvents { .. } => from(Mounts, READ).waiting().background().pages(1),
         R::Usage { .. } => from(Mounts, READ).short(0).pages(1),
         R::Opens { session, .. } => of(*session, REPORT).short(0),
-        R::Report { session, .. } => of(*session, REPORT).untimed().short(0),
-        R::Lost { .. } => from(Mounts, REPORT).untimed().short(0),
+        R::Report { session, .. } => of(*session, REPORT).untimed().background(),
+        R::Lost { .. } => from(Mounts, REPORT).untimed().background(),
         R::Tokens | R::TokenKeys => from(Senders::Users, "use tokens"),
         R::Routing { .. } => from(Senders::MountsAndNodes, "read the routing table").waiting(),
         R::KeyServers | R::MovedServers => from(Senders::Members, "find the servers"),

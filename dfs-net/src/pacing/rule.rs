@@ -41,9 +41,11 @@ pub enum Class {
     Short,
     /// It moves much data, or a batch of changes.
     Bulk,
+    /// It follows or reports the work of others, who must not be delayed for its sake.
+    Background,
 }
 
-pub(crate) const CLASSES: usize = 3;
+pub(crate) const CLASSES: usize = 4;
 
 /// Whether requests are likely to wait for a processor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -264,6 +266,11 @@ mod tests {
             Server::new(0).run([GREEDY, (2, Class::Upkeep, 100)]),
             [100; 2],
             "an idle mount"
+        );
+        assert_eq!(
+            Server::new(0).run([GREEDY, (2, Class::Background, 100)]),
+            [100; 2],
+            "a feed"
         );
         assert_eq!(Server::new(u32::MAX).run([GREEDY, LIGHT]), [100; 2], "time to spare");
     }

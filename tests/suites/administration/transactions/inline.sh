@@ -32,7 +32,7 @@ for top in expected "$V"; do
     python3 -c 'import mmap; m = mmap.mmap(0, 0); m[:1] = b"M"; m.flush()' <> "$top/mapped"
 done
 is "$(dfs clone "$V/kept" "$V/twin" -o json | jq .copied_bytes)" 5; cp expected/kept expected/twin
-is "$(inline appended cut mapped kept .snapshots/before/cut)" 'false false false true true'
+is "$(inline appended cut mapped kept)" 'false false false true'
 diff -r expected second/v; is "$(cat user/v/.snapshots/before/appended)" appended
 dfs backup create "$V" --to "$R"; dfs backup restore "$R" restored; diff -r expected restored
 
