@@ -50,7 +50,7 @@ impl Hosts {
         format!("--net=/run/netns/{}", self.names[number - 1])
     }
 
-    fn program(&self, number: usize, program: impl AsRef<OsStr>) -> Command {
+    pub fn program(&self, number: usize, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new("nsenter");
         command
             // Not `ip netns exec`, which would hide the mount in a new mount namespace.

@@ -107,6 +107,12 @@ const ALL: &[Long] = &[
         },
     },
     Long {
+        name: "inline",
+        takes: "3 min",
+        what: "600 seeds of transactions and moves of inline files, and their planted bugs",
+        run: |more| run::run(testing::inline_files().args(more)),
+    },
+    Long {
         name: "posix",
         takes: "some hours",
         what: "fsx, stress-ng, CPython, git, SQLite, pgbench, 2 and 200 mounts, a million files; or tests by name",
@@ -177,7 +183,7 @@ const ALL: &[Long] = &[
     Long {
         name: "transfers",
         takes: "12 min",
-        what: "transactions of 16 clients while they and servers are killed; or --planted --seconds 20 --clients 4",
+        what: "transactions of 16 clients while they and servers are killed; or --power-cuts 40; or --planted --seconds 20 --clients 4",
         run: |more| harness("transfers", more),
     },
     Long {

@@ -131,9 +131,8 @@ pub(crate) fn planted_in_client(test: &str) -> Result<()> {
 
 /// Builds the servers and the harness, and runs one of its binaries.
 pub(crate) fn harness(binary: &str, arguments: &[String]) -> Result<()> {
-    run(&mut cargo(
-        "build --release --quiet --package dfs-cli --package dfs-tests",
-    ))?;
+    // Each program takes minutes to link.
+    run(cargo("build --release --quiet --package dfs-cli --package dfs-tests --bin dfs --bin").arg(binary))?;
     let dfs = std::env::var_os("DFS_BINARY").unwrap_or_else(|| target().join("release/dfs").into());
     run(released(binary).env("DFS_BINARY", dfs).args(arguments))
 }

@@ -127,6 +127,15 @@ pub(crate) fn planted_in_byzantine_mode() -> Command {
     Gate.cargo("test", "--test byzantine -- --ignored --nocapture")
 }
 
+pub(crate) fn inline_files() -> Command {
+    let mut tests = Gate.cargo(
+        "test",
+        "--test client -- --include-ignored --nocapture --test-threads 1 inline::",
+    );
+    tests.env("INLINE_SEEDS", "600");
+    tests
+}
+
 /// The published test vectors, including those that are downloaded.
 pub(crate) fn vectors() -> Command {
     Gate.cargo("test", "--tests -- --include-ignored --nocapture vectors::")

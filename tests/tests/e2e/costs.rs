@@ -5,9 +5,9 @@ use dfs_tests::costs::{Bench, Counts, Work};
 
 /// Requests, round trips in a row, commands, syncs, and refusals for lack of a capability.
 const BUDGETS: [(Work, [usize; 5]); 5] = [
-    (Work::Put, [3, 3, 1, 3, 0]),
-    (Work::Get, [3, 3, 1, 3, 0]),
-    (Work::ColdRead, [4, 3, 1, 3, 0]),
+    (Work::Put, [1, 1, 1, 3, 0]),
+    (Work::Get, [3, 3, 0, 0, 0]),
+    (Work::ColdRead, [3, 3, 0, 0, 0]),
     (Work::Create, [6, 4, 3, 15, 0]),
     (Work::Payment, [2, 2, 1, 3, 0]),
 ];

@@ -151,9 +151,9 @@ fn inline_files_keep_their_content_through_all_faults() {
     );
 }
 
-/// Each bug that can be planted in a move is found. Needs `--features planted`.
-#[cfg(feature = "planted")]
+/// Each bug that can be planted in a move is found. A bug is planted for the whole process.
 #[test]
+#[ignore = "long: cargo xtask long inline"]
 fn planted_bugs_are_found() {
     use dfs_common::planted::{Bug, plant};
 

@@ -15,10 +15,15 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use clap::{Parser, ValueEnum};
-use dfs_tests::DevCluster;
+use dfs_tests::host_cluster::HostCluster;
+use dfs_tests::{DevCluster, interrupt};
 
 use self::checker::{ACCOUNTS, History, Version};
 use self::client::{Bug, Note};
+
+/// The host of the first mount.
+const MOUNT_HOST: usize = 7;
+const NOTES_BEFORE_CUT_BYTES: u64 = 2_000;
 
 #[derive(Debug, Parser)]
 struct Arguments {
@@ -26,6 +31,9 @@ struct Arguments {
     seconds: u64,
     #[arg(long, default_value_t = 16)]
     clients: usize,
+    /// Cut the power of all servers this often, instead of killing single ones
+    #[arg(long, conflicts_with = "planted")]
+    power_cuts: Option<u64>,
     /// Let the clients make each mistake in turn, and expect the checker to find it
     #[arg(long)]
     planted: bool,
@@ -43,6 +51,11 @@ fn main() -> Result<()> {
             .enable_all()
             .build()?
             .block_on(client::run(cluster, arguments.bug));
+    }
+    if let Some(cuts) = arguments.power_cuts {
+        return cut_power(arguments.clients, cuts)?
+            .check()
+            .map(|summary| println!("{summary}"));
     }
     if !arguments.planted {
         return play(&arguments, None)?.check().map(|summary| println!("{summary}"));
@@ -62,11 +75,10 @@ fn main() -> Result<()> {
 struct Running(Child);
 
 impl Running {
-    fn start(cluster: &DevCluster, log: &Path, bug: Option<Bug>) -> Result<Self> {
-        let mut command = Command::new(std::env::current_exe()?);
+    fn start(mut command: Command, config: &Path, log: &Path, bug: Option<Bug>) -> Result<Self> {
         command
             .arg("--client")
-            .arg(cluster.config())
+            .arg(config)
             .stdout(File::options().create(true).append(true).open(log)?);
         if let Some(bug) = bug.and_then(|bug| bug.to_possible_value()) {
             command.args(["--bug", bug.get_name()]);
@@ -84,17 +96,9 @@ impl Drop for Running {
 
 fn play(arguments: &Arguments, bug: Option<Bug>) -> Result<History> {
     let cluster = DevCluster::up();
-    let (accounts, receipts, log) = (
-        cluster.mount.join("accounts"),
-        cluster.mount.join("receipts"),
-        cluster.local().join("notes"),
-    );
-    fs::create_dir(&accounts)?;
-    fs::create_dir(&receipts)?;
-    for account in 0..ACCOUNTS {
-        fs::write(accounts.join(account.to_string()), serde_json::to_vec(&Version::FIRST)?)?;
-    }
-    let start = || Running::start(&cluster, &log, bug);
+    let (log, program) = (cluster.local().join("notes"), std::env::current_exe()?);
+    open_accounts(&cluster.mount)?;
+    let start = || Running::start(Command::new(&program), &cluster.config(), &log, bug);
     let mut clients = (0..arguments.clients).map(|_| start()).collect::<Result<Vec<_>>>()?;
     let (end, mut kills) = (Instant::now() + Duration::from_secs(arguments.seconds), [0; 3]);
     for round in 0_usize.. {
@@ -123,6 +127,62 @@ fn play(arguments: &Arguments, bug: Option<Bug>) -> Result<History> {
         "killed {} clients, {} leaders and {} storage nodes",
         kills[0], kills[1], kills[2]
     );
+    history(&cluster.mount, &log)
+}
+
+/// Each cut comes while transfers are acknowledged, and takes the clients too.
+fn cut_power(clients: usize, cuts: u64) -> Result<History> {
+    interrupt::watch();
+    let mut cluster = HostCluster::up(1, true);
+    let (mount, log) = (cluster.mount_points().remove(0), cluster.scratch().join("notes"));
+    let (program, servers): (_, Vec<_>) = (std::env::current_exe()?, (0..cluster.servers.len()).collect());
+    open_accounts(&mount)?;
+    let noted = || fs::metadata(&log).map_or(0, |it| it.len());
+    for cut in 0..cuts {
+        let (before, began) = (noted(), Instant::now());
+        let start = |_| {
+            Running::start(
+                cluster.hosts.program(MOUNT_HOST, &program),
+                &cluster.config(),
+                &log,
+                None,
+            )
+        };
+        let running = (0..clients).map(start).collect::<Result<Vec<_>>>()?;
+        while noted() < before + NOTES_BEFORE_CUT_BYTES {
+            ensure!(began.elapsed() < Duration::from_mins(2), "no transfers after cut {cut}");
+            sleep(Duration::from_millis(10));
+        }
+        sleep(Duration::from_millis(cut * 137 % 1_000));
+        cluster.cut_power(&servers);
+        drop(running);
+        for &server in &servers {
+            cluster.start(server);
+        }
+        cluster
+            .wait_healthy(Duration::from_mins(2))
+            .map_err(anyhow::Error::msg)?;
+        ensure!(!interrupt::is_interrupted(), "interrupted");
+    }
+    println!("cut the power of all servers {cuts} times");
+    cluster.kill_mount(0);
+    cluster.mount_again(0);
+    history(&mount, &log)
+}
+
+fn open_accounts(mount: &Path) -> Result<()> {
+    fs::create_dir(mount.join("accounts"))?;
+    fs::create_dir(mount.join("receipts"))?;
+    for account in 0..ACCOUNTS {
+        let path = mount.join(format!("accounts/{account}"));
+        fs::write(&path, serde_json::to_vec(&Version::FIRST)?)?;
+        File::open(path)?.sync_all()?;
+    }
+    Ok(())
+}
+
+fn history(mount: &Path, log: &Path) -> Result<History> {
+    let (accounts, receipts) = (mount.join("accounts"), mount.join("receipts"));
     // A commit that a killed client has sent may still arrive.
     let mut last = stored(&accounts, &receipts)?;
     loop {
