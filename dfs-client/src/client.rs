@@ -93,7 +93,7 @@ impl std::fmt::Debug for Client {
 
 /// Runs `work` to its end even if the caller goes away.
 pub(crate) async fn detached<T: Send + 'static>(work: impl Future<Output = Result<T>> + Send + 'static) -> Result<T> {
-    match inline::start(dfs_tasks::erased(trace::follow(work))) {
+    match inline::start(crate::abandoned::follow(dfs_tasks::erased(trace::follow(work)))) {
         StartOutcome::Done(outcome) => outcome?,
         StartOutcome::Waiting(task) => task.await?,
     }

@@ -49,6 +49,8 @@
     )
 )]
 
+#[doc(hidden)]
+pub mod abandoned;
 pub mod admin;
 mod chunks;
 mod client;

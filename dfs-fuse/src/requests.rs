@@ -182,7 +182,8 @@ impl Requests {
         };
         self.start(trace, async move {
             let _slot = slot;
-            let mut work = pin!(contained(work));
+            let killed = subject.changes.then(CancellationToken::new);
+            let mut work = pin!(dfs_client::abandoned::watching(killed.clone(), contained(work)));
             tokio::select! {
                 biased;
                 result = &mut work => {
@@ -197,6 +198,7 @@ impl Requests {
                 }
                 () = signals::killed(subject.thread) => {
                     drop((timed, span));
+                    killed.iter().for_each(CancellationToken::cancel);
                     answer(Err(Errno::EINTR));
                     // The work still runs to its end, which is bounded, so that the client's state
                     // stays consistent.

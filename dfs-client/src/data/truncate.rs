@@ -375,6 +375,7 @@ impl Mount {
         self.check_session(file)?;
         let (kind, mtime, only_in) = match how {
             Cut::Shorten(length_bytes) => {
+                crate::abandoned::check()?;
                 let kind = CutKind::Truncation { length_bytes };
                 (kind, self.session.file_clock.now(), None)
             }

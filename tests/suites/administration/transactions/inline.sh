@@ -50,3 +50,11 @@ put 4096; fails 'no room\|[Qq]uota' put 1000; test ! -e "$V/1000"
 dfs volume set "$V" --inline 0; is "$(limit)" 0
 put 1; is "$(inline 4096 1)" 'true false'
 is "$(dfs volume show "$V" -o json | jq .used_bytes)" 4097
+
+# A killed `>` that waited for the move must not truncate the file afterwards.
+cp "$V/4096" whole
+stop storage-{1..3}
+timeout 1 sh -c "echo x > $V/4096" || is $? 124
+start storage-{1..3}
+has_moved() { test "$(inline 4096)" = false; }
+soon has_moved; sleep 1; cmp whole second/limited/4096
