@@ -1,11 +1,14 @@
-//! Seals small contents for a commit, which then needs no staged file and no storage node.
+//! Seals small contents for a commit, which then needs no staged file and no storage node, and
+//! reads them without an open.
 
 use dfs_common::inline::{INLINE_MAX_BYTES, InlineContent, SealedBlock};
-use dfs_common::wire::inline::{InlineAnswer, InlineRequest};
-use dfs_common::{BlockIndex, ChunkIndex, Error, ErrorCode, InodeId, Level, Result, RetryClass};
+use dfs_common::wire::inline::{FoundFile, InlineAnswer, InlineRequest};
+use dfs_common::wire::namespace::{Attributes, NamespaceAnswer};
+use dfs_common::{BlockIndex, ChunkIndex, Error, ErrorCode, InodeId, Level, Result, RetryClass, ValidName};
 use dfs_net::BoxFuture;
 
 use crate::client::Client;
+use crate::data::inline::open_inline;
 use crate::leader::mismatch;
 use crate::mount::inline_limits::{InlineLimit, Region};
 
@@ -65,6 +68,57 @@ impl Client {
                 block: SealedBlock(sealed),
             }))
         })
+    }
+
+    /// Asks the leader for a name, and in the same request for its file's block and the value of
+    /// one extended attribute. Either may be left out. `None`: use [`Client::lookup`].
+    pub async fn lookup_inline(
+        &self,
+        parent: InodeId,
+        name: &ValidName,
+        xattr: &[u8],
+    ) -> Result<Option<(FoundFile, Option<Vec<u8>>)>> {
+        let mount = self.mount();
+        if mount.inline_limits.get(Region::Cluster).is_some() {
+            return Ok(None);
+        }
+        let answers = mount.session.lookup_inline(parent, name, xattr, mount.deadline()).await;
+        let mut answers = answers.unwrap_or_else(|error| vec![Err(error)]).into_iter();
+        let attributes = match answers.next() {
+            Some(Ok(NamespaceAnswer::Attributes(attributes))) => mount.view(attributes),
+            Some(Err(error)) if error.code == ErrorCode::BadMessage => {
+                mount.inline_limits.put(Region::Cluster, InlineLimit::Unsupported);
+                return Ok(None);
+            }
+            Some(Err(error)) if error.code == ErrorCode::SessionExpired => return Ok(None),
+            Some(Err(error)) => return Err(error),
+            _ => return Err(mismatch()),
+        };
+        let mut next_value = || match answers.next() {
+            Some(Ok(NamespaceAnswer::Xattr(bytes))) => Some(bytes),
+            _ => None,
+        };
+        let (value, block) = (next_value(), next_value().map(SealedBlock));
+        Ok(Some((FoundFile { attributes, block }, value)))
+    }
+
+    /// The content of a file whose attributes are current. `None`: an open has to read it, or to
+    /// say why it cannot. The caller reports the open.
+    pub async fn unseal_inline(&self, attributes: &Attributes, block: &SealedBlock) -> Result<Option<Vec<u8>>> {
+        let (mount, may_read) = (self.mount(), attributes.rights.is_none_or(|may| may.read));
+        let Some(file) = attributes
+            .file
+            .as_ref()
+            .filter(|it| may_read && it.placement.is_in_metadata())
+        else {
+            return Ok(None);
+        };
+        let cipher = match mount.session.cipher(attributes, file, mount.deadline()).await {
+            Err(error) if error.retry_class() == RetryClass::Fatal => return Ok(None),
+            cipher => cipher?,
+        };
+        let content = open_inline(&cipher, block).ok();
+        Ok(content.filter(|it| it.len() as u64 == attributes.length_bytes))
     }
 
     /// Takes the error of a commit with inline content for these directories. `true`: nothing has

@@ -14,6 +14,8 @@ const VALID: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Region {
+    /// The group has not understood a lookup of an inline file.
+    Cluster,
     Volume(VolumeId),
     /// The group has refused a file there.
     Directory(InodeId),

@@ -18,6 +18,14 @@ pub enum InlineRequest {
         claim: Option<Claim>,
         names: Vec<(InodeId, ValidName)>,
     },
+    /// A leased lookup, answered with `LeasedAnswer::Read`. For a file that the session may read,
+    /// the answer about this extended attribute follows. An inline file's block may come third, in
+    /// the form of an attribute's value.
+    Lookup {
+        parent: InodeId,
+        name: ValidName,
+        xattr: Vec<u8>,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

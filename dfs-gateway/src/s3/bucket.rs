@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use dfs_client::Client;
 use dfs_client::staged::Staged;
+use dfs_common::wire::inline::FoundFile;
 use dfs_common::wire::meta::InodeVersion;
 use dfs_common::wire::namespace::{Attributes, FileKind, NamespaceAnswer, NamespaceRead, NewMode};
 use dfs_common::wire::transaction::{Action, Atomic, Content, Guard, Step};
@@ -17,10 +18,11 @@ use s3s::{S3Request, S3Result, s3_error};
 use tokio::time::Instant;
 
 use super::access::Admission;
+use super::blocks::{Blocks, version};
 use super::error::{OrS3, is_gone, keeps_changing, of_cluster};
 use super::key::Key;
 use super::names::Directories;
-use super::record::{Digests, Encryption, IMPLICIT, Record, Records, may_read};
+use super::record::{Digests, Encryption, IMPLICIT, OptionalRecord, RECORD, Record, Records, may_read};
 use super::source::Source;
 use super::transfer::CALLER;
 use crate::edge::Visitor;
@@ -46,6 +48,7 @@ pub(crate) struct Settings {
 pub(crate) struct Store {
     pub(super) settings: Settings,
     pub(super) records: Records,
+    blocks: Blocks,
     /// The default encryption of buckets, and when it was read.
     pub(super) defaults: Mutex<LruCache<InodeId, (Instant, Option<Encryption>)>>,
     pub(super) directories: Directories,
@@ -62,6 +65,7 @@ impl Store {
         Arc::new(Self {
             settings,
             records: Records::new(),
+            blocks: Blocks::new(),
             defaults: Mutex::new(LruCache::new(CACHED_MAX)),
             directories: Directories::new(),
             comparisons: Mutex::new(LruCache::new(CACHED_MAX)),
@@ -268,6 +272,42 @@ impl Bucket {
         Ok(found.filter(|found| found.kind == kind).ok_or(ErrorCode::NotFound)?)
     }
 
+    /// Finds a key for a read, with its record if the leader has sent that. The caches answer only
+    /// about the caller's own files: see [`Self::confirmed`].
+    async fn fetch(&self, key: &Key) -> Result<(FoundFile, OptionalRecord)> {
+        let (parent, depth) = self.walk(key.above()).await?;
+        if depth < key.above().len() {
+            return Err(ErrorCode::NotFound.into());
+        }
+        let is_own = |it: &Attributes| it.uid == self.visitor.identity.uid;
+        if let Some(attributes) = self
+            .client()
+            .known_entry(parent, key.last())
+            .transpose()?
+            .filter(is_own)
+        {
+            let block = self.store.blocks.get(version(&attributes));
+            if block.is_some() || attributes.file.as_ref().is_none_or(|it| !it.placement.is_in_metadata()) {
+                return Ok((FoundFile { attributes, block }, None));
+            }
+        }
+        let Some((found, value)) = self.client().lookup_inline(parent, key.last(), RECORD).await? else {
+            let attributes = self.attributes(key).await?;
+            return Ok((
+                FoundFile {
+                    attributes,
+                    block: None,
+                },
+                None,
+            ));
+        };
+        if let Some(block) = found.block.as_ref().filter(|_| is_own(&found.attributes)) {
+            self.store.blocks.put(version(&found.attributes), block.clone());
+        }
+        let record = value.and_then(|it| self.store.records.learn(&found.attributes, Some(&it)));
+        Ok((found, record))
+    }
+
     async fn describe(&self, attributes: Attributes) -> Result<Object> {
         let record = match self.store.records.of_one(self.client(), &attributes).await {
             // A grant for its name no longer reaches a file that was replaced.
@@ -313,18 +353,35 @@ impl Bucket {
     pub(super) async fn source(&self, key: &str) -> S3Result<(Object, Option<Source>)> {
         let key = &Key::parse(key).map_err(|_| s3_error!(NoSuchKey))?;
         let open = || async {
-            let found = self.attributes(key).await?;
-            if key.is_directory || !may_read(&found) {
+            if key.is_directory {
+                return Ok((self.describe(self.attributes(key).await?).await?, None));
+            }
+            let (
+                FoundFile {
+                    attributes: found,
+                    block,
+                },
+                record,
+            ) = Box::pin(self.fetch(key)).await?;
+            if found.kind != FileKind::Regular {
+                return Err(ErrorCode::NotFound.into());
+            }
+            if !may_read(&found) {
                 return Ok((self.describe(found).await?, None));
             }
-            let source = match Source::open(&self.visitor, found.inode).await {
+            let source = match Source::of_lookup(&self.visitor, &found, block).await {
                 Err(error) if error.code == ErrorCode::AccessDenied && found.uid != self.visitor.identity.uid => {
                     tokio::time::sleep(NEW_RIGHTS_PAUSE).await;
                     return Err(ErrorCode::StaleInode.into());
                 }
                 source => source?,
             };
-            Ok((self.describe(source.attributes.clone()).await?, Some(source)))
+            let attributes = source.attributes.clone();
+            let object = match record {
+                Some(record) if version(&attributes) == version(&found) => Object { attributes, record },
+                _ => self.describe(attributes).await?,
+            };
+            Ok((object, Some(source)))
         };
         Self::persist(open).await?.ok_or_else(|| s3_error!(NoSuchKey))
     }

@@ -2,6 +2,7 @@
 
 pub(crate) mod access;
 mod acl;
+mod blocks;
 mod bucket;
 mod buckets;
 pub(crate) mod checksum;

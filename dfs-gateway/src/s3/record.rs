@@ -18,6 +18,7 @@ use parking_lot::Mutex;
 use s3s::{S3Result, s3_error};
 use serde::{Deserialize, Serialize};
 
+use super::blocks::version;
 use super::checksum::Checksum;
 use super::customer::Sealed;
 
@@ -225,12 +226,20 @@ impl Records {
         Self(Mutex::new(LruCache::new(CACHED_MAX)))
     }
 
+    /// Parses what the leader has answered, and caches it unless it is long.
+    pub(super) fn learn(&self, attributes: &Attributes, bytes: Option<&[u8]>) -> OptionalRecord {
+        let found = bytes.map(Record::parse).map(Arc::new);
+        if bytes.is_none_or(|it| it.len() <= CACHED_MAX_BYTES) {
+            self.0.lock().put(version(attributes), found.clone());
+        }
+        found
+    }
+
     /// The caller must have checked that the user may read these inodes.
     pub(super) async fn of(&self, client: &Client, all: &[&Attributes]) -> Result<Vec<Result<OptionalRecord>>> {
-        let key = |it: &Attributes| (it.inode, it.change, it.ctime.nanos);
         let cached = |it: &&Attributes| {
             if it.has_xattrs {
-                self.0.lock().get(&key(it)).cloned()
+                self.0.lock().get(&version(it)).cloned()
             } else {
                 Some(None)
             }
@@ -255,11 +264,7 @@ impl Records {
                 Err(error) if error.code != ErrorCode::NoAttribute => return Err(error),
                 _ => None,
             };
-            let found = bytes.as_deref().map(Record::parse).map(Arc::new);
-            if bytes.is_none_or(|it| it.len() <= CACHED_MAX_BYTES) {
-                self.0.lock().put(key(attributes), found.clone());
-            }
-            Ok(found)
+            Ok(self.learn(attributes, bytes.as_deref()))
         };
         Ok(all
             .iter()

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use dfs_client::OpenMode;
 use dfs_client::staged::Staged;
+use dfs_common::inline::SealedBlock;
 use dfs_common::units::MAX_IO_SIZE_BYTES;
 use dfs_common::wire::namespace::{Attributes, Caller};
 use dfs_common::{ErrorCode, FileHandleId, InodeId, Result};
@@ -24,10 +25,16 @@ const SMALL_BYTES: usize = 64 << 10;
 /// unused.
 const FAST: u32 = 16 << 20;
 
+enum Backing {
+    Handle(FileHandleId),
+    /// The whole content of an inline file.
+    Memory(Bytes),
+}
+
 /// A file that is open for reading.
 pub(super) struct Source {
     visitor: Arc<Visitor>,
-    pub(super) handle: FileHandleId,
+    backing: Backing,
     pub(super) attributes: Attributes,
     /// Decrypts what is read.
     pub(super) cipher: Option<Cipher>,
@@ -35,7 +42,9 @@ pub(super) struct Source {
 
 impl Drop for Source {
     fn drop(&mut self) {
-        let _ = self.visitor.client.release(self.handle);
+        if let Some(handle) = self.handle() {
+            let _ = self.visitor.client.release(handle);
+        }
     }
 }
 
@@ -46,9 +55,27 @@ impl Source {
             ..OpenMode::default()
         };
         let (attributes, handle, _) = visitor.client.open(inode, mode).await?;
+        Self::audited(visitor, attributes, Backing::Handle(handle)).await
+    }
+
+    /// With its block, an inline file needs no handle.
+    pub(super) async fn of_lookup(
+        visitor: &Arc<Visitor>,
+        found: &Attributes,
+        block: Option<SealedBlock>,
+    ) -> Result<Self> {
+        if let Some(block) = block
+            && let Some(content) = visitor.client.unseal_inline(found, &block).await?
+        {
+            return Self::audited(visitor, found.clone(), Backing::Memory(content.into())).await;
+        }
+        Box::pin(Self::open(visitor, found.inode)).await
+    }
+
+    async fn audited(visitor: &Arc<Visitor>, attributes: Attributes, backing: Backing) -> Result<Self> {
         let source = Self {
             visitor: Arc::clone(visitor),
-            handle,
+            backing,
             attributes,
             cipher: None,
         };
@@ -60,6 +87,13 @@ impl Source {
         Ok(source)
     }
 
+    pub(super) const fn handle(&self) -> Option<FileHandleId> {
+        match self.backing {
+            Backing::Handle(handle) => Some(handle),
+            Backing::Memory(_) => None,
+        }
+    }
+
     /// For a reader that never makes the gateway wait.
     pub(super) fn full_pace(&self) -> Pace {
         let mut pace = Pace::new(&self.visitor.lanes, FAST);
@@ -67,23 +101,34 @@ impl Source {
         pace
     }
 
-    /// Reads the beginning of the range, and removes it from that.
-    pub(super) async fn read(&self, range: &mut Range<u64>, pace: &Pace) -> Result<Bytes> {
+    async fn read_piece(&self, range: &Range<u64>, pace: &Pace) -> Result<Bytes> {
+        let handle = match &self.backing {
+            Backing::Handle(handle) => *handle,
+            Backing::Memory(content) => {
+                let end = content.len().min(range.end as usize);
+                return Ok(content.slice(end.min(range.start as usize)..end));
+            }
+        };
         let piece = if pace.has_lane() {
-            self.visitor.client.resume_read_ahead(self.handle);
+            self.visitor.client.resume_read_ahead(handle);
             MAX_IO_SIZE_BYTES as u64
         } else {
-            self.visitor.client.stop_read_ahead(self.handle);
+            self.visitor.client.stop_read_ahead(handle);
             SMALL_BYTES as u64
         };
         let size = (piece - range.start % piece).min(range.end - range.start);
-        let read = self.visitor.client.read(self.handle, range.start, size as u32);
+        let read = self.visitor.client.read(handle, range.start, size as u32);
         let is_short = range.start == 0 && size == range.end;
-        let mut bytes = if pace.has_lane() || is_short {
-            read.await?
+        if pace.has_lane() || is_short {
+            read.await
         } else {
-            in_turn(&self.visitor.turns, read).await?
-        };
+            in_turn(&self.visitor.turns, read).await
+        }
+    }
+
+    /// Reads the beginning of the range, and removes it from that.
+    pub(super) async fn read(&self, range: &mut Range<u64>, pace: &Pace) -> Result<Bytes> {
+        let mut bytes = self.read_piece(range, pace).await?;
         if let Some(cipher) = &self.cipher {
             bytes = cipher.apply(range.start, &bytes)?;
         }
@@ -148,7 +193,9 @@ impl Source {
             }
             while let Err(_lane) = pace.wait(&mut sent).await {
                 range.start -= std::mem::take(&mut read).len() as u64;
-                self.visitor.client.stop_read_ahead(self.handle);
+                if let Some(handle) = self.handle() {
+                    self.visitor.client.stop_read_ahead(handle);
+                }
             }
             pace.moved(length);
         }

@@ -153,7 +153,8 @@ async fn fill(
     if has_checksum
         && is_plain
         && object.size() >= 1 << 20
-        && staged.share(CALLER, source.handle, object.size()).await?
+        && let Some(handle) = source.handle()
+        && staged.share(CALLER, handle, object.size()).await?
     {
         let is_same =
             stamp_of(&bucket.client().attributes(object.attributes.inode).await?) == stamp_of(&object.attributes);

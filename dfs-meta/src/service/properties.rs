@@ -116,7 +116,7 @@ pub(crate) fn properties(request: &MetaRequest) -> Properties {
         R::Read { session, reads } | R::Leased(LeasedRequest::Read { session, reads }) => {
             of(*session, READ).timed(Read).short(0).pages(reads.iter().filter(|it| it.is_long()).count())
         }
-        R::Capability { session, .. } | R::ReservedCapability(Hold { session, .. }) | R::Inline(session, InlineRequest::Block(_)) => of(*session, READ).timed(Read).short(0),
+        R::Capability { session, .. } | R::ReservedCapability(Hold { session, .. }) | R::Inline(session, InlineRequest::Block(_) | InlineRequest::Lookup { .. }) => of(*session, READ).timed(Read).short(0),
         R::Reserve { session, .. } => of(*session, HOLD).timed(Lease).short(1),
         R::AllowInodes(it) => of(it.hold.session, HOLD).timed(Lease).short(1),
         R::Hold(it) => of(it.hold.session, HOLD).timed(Lease).short(1).pages(1),

@@ -6,7 +6,7 @@ use dfs_tests::costs::{Bench, Counts, Work};
 /// Requests, round trips in a row, commands, syncs, and refusals for lack of a capability.
 const BUDGETS: [(Work, [usize; 5]); 5] = [
     (Work::Put, [1, 1, 1, 3, 0]),
-    (Work::Get, [3, 3, 0, 0, 0]),
+    (Work::Get, [1, 1, 0, 0, 0]),
     (Work::ColdRead, [3, 3, 0, 0, 0]),
     (Work::Create, [6, 4, 3, 15, 0]),
     (Work::Payment, [2, 2, 1, 3, 0]),
@@ -33,4 +33,6 @@ fn small_operations_stay_within_their_budgets() {
             "{work:?} is not traced:\n{table}"
         );
     }
+    let repeated = runtime.block_on(bench.count(Work::Get)).unwrap();
+    assert_eq!(repeated.columns()[0], 0, "a repeated GET asks a server");
 }

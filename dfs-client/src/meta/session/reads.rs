@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use dfs_common::wire::inline::InlineRequest;
 use dfs_common::wire::lease::{LeasedAnswer, LeasedRequest};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::{ListedName, NamespaceAnswer, NamespaceRead};
-use dfs_common::{ErrorCode, InodeId, Result, SessionId};
+use dfs_common::{ErrorCode, InodeId, Result, SessionId, ValidName};
 use dfs_lease::Page;
 use dfs_net::BoxFuture;
 use tokio::time::Instant;
@@ -87,6 +88,35 @@ impl Session {
             .await?
             .pop()
             .unwrap_or_else(|| Err(unexpected("a read")))
+    }
+
+    /// The answers to [`InlineRequest::Lookup`]. Name and attributes are cached as with any lookup.
+    pub(crate) async fn lookup_inline(
+        &self,
+        parent: InodeId,
+        name: &ValidName,
+        xattr: &[u8],
+        deadline: Instant,
+    ) -> Result<Vec<Result<NamespaceAnswer>>> {
+        self.ahead.wait_reported(deadline).await?;
+        let reads = [NamespaceRead::Lookup {
+            parent,
+            name: name.clone(),
+        }];
+        let (name, xattr) = (name.clone(), xattr.to_vec());
+        let request = MetaRequest::Inline(self.id(), InlineRequest::Lookup { parent, name, xattr });
+        let what = || format!("a question about inode {parent}");
+        let (sent, may_cache) = (self.events.now(), self.leases.is_on() && !self.ahead.is_paused());
+        let response = self.leader.ask(&request, deadline, Duration::ZERO, &what).await?;
+        let MetaResponse::Leased(LeasedAnswer::Read { answers, grant }) = response else {
+            return Err(unexpected("a read"));
+        };
+        if let Some(grant) = grant.filter(|_| may_cache) {
+            let is_held = |inode| self.ahead.is_held(inode);
+            self.leases
+                .learn(sent, &grant, (reads.as_slice(), answers.as_slice()), is_held);
+        }
+        Ok(answers)
     }
 
     /// Returns a question about more entries if a program looks at many in one directory. The

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use dfs_common::inline::SealedBlock;
 use dfs_common::wire::inline::{FoundFile, InlineAnswer, InlineRequest};
+use dfs_common::wire::lease::LeasedAnswer;
 use dfs_common::wire::meta::MetaResponse;
-use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceRead};
+use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceRead, StatFs};
 use dfs_common::wire::transaction::TransactionAnswer;
 use dfs_common::{ErrorCode, InodeId, NodeName, Result, SessionId, UserId, ValidName, VolumeId};
 use dfs_namespace::command::Open;
@@ -46,6 +47,9 @@ pub(crate) fn answer(
                 }
                 InlineAnswer::Block(block)
             }
+            InlineRequest::Lookup { parent, name, xattr } => {
+                return lookup(shared, session, NamespaceRead::Lookup { parent, name }, xattr, time).await;
+            }
             InlineRequest::Files { claim, names } => {
                 if let Some(claim) = claim {
                     if claim.id.session != session {
@@ -73,6 +77,32 @@ fn limit(shared: &Shared, volume: VolumeId) -> Result<u32> {
         return Ok(0);
     }
     Ok(shared.state.inline_limit(volume)?)
+}
+
+async fn lookup(
+    shared: &Arc<Shared>,
+    session: SessionId,
+    read: NamespaceRead,
+    xattr: Vec<u8>,
+    time: Duration,
+) -> Result<MetaResponse> {
+    let reads = Arc::new(vec![read]);
+    let (mut answers, since) = namespace::read_marked(shared, session, &reads, time).await?;
+    let answer = answers.first().ok_or(ErrorCode::Internal)?;
+    let grant = shared.grant(session, since, dfs_lease::subjects(&reads[0], answer));
+    if let Ok(NamespaceAnswer::Attributes(found)) = answer
+        && found.file.is_some()
+        && found.rights.is_none_or(|may| may.read)
+    {
+        let (inode, block) = (found.inode, unopened_block(shared, found));
+        let wanted = [NamespaceRead::GetXattr { inode, name: xattr }];
+        if let Ok(values) = shared.state.read(session, &wanted, StatFs::default()) {
+            shared.denials.reads(session, &wanted, &values);
+            answers.extend(values);
+            answers.extend(block.map(|it| Ok(NamespaceAnswer::Xattr(it.0))));
+        }
+    }
+    Ok(MetaResponse::Leased(LeasedAnswer::Read { answers, grant }))
 }
 
 async fn files(

@@ -3,8 +3,9 @@
 use dfs_common::inline::{InlineContent, Placement, SealedBlock};
 use dfs_common::units::SEAL_SIZE_BYTES;
 use dfs_common::wire::inline::InlineRequest;
+use dfs_common::wire::lease::LeasedAnswer;
 use dfs_common::wire::meta::{ChangeRequest, MetaRequest, MetaResponse, Update};
-use dfs_common::wire::namespace::{Caller, NamespaceOp, NewData, WrappedKey};
+use dfs_common::wire::namespace::{Caller, NamespaceAnswer, NamespaceOp, NewData, WrappedKey};
 use dfs_common::wire::transaction::{Action, Atomic, Content, Step};
 use dfs_common::{ErrorCode, InodeId, NodeName, Role, SequenceNumber, SessionId, VolumeChange, VolumeId};
 use dfs_namespace::command::CommandKind;
@@ -32,6 +33,28 @@ fn put(session: SessionId) -> NamespaceOp {
         steps: vec![Step { path, action }],
         ..Atomic::default()
     }))
+}
+
+fn lookup(session: SessionId, file: &str) -> MetaRequest {
+    let (parent, name, xattr) = (InodeId::ROOT, name(file), b"user.s3".to_vec());
+    MetaRequest::Inline(session, InlineRequest::Lookup { parent, name, xattr })
+}
+
+async fn check_only_inline_files_come_with_a_block(world: &World, session: SessionId) {
+    let block = Ok(NamespaceAnswer::Xattr(vec![1; SEAL_SIZE_BYTES + 1]));
+    let absent = Some(ErrorCode::NoAttribute);
+    for (file, xattr, wanted) in [
+        ("small", absent, Some(&block)),
+        ("file", absent, None),
+        ("missing", None, None),
+    ] {
+        let MetaResponse::Leased(LeasedAnswer::Read { answers, .. }) = world.call(CLIENT, lookup(session, file)).await
+        else {
+            panic!("no answer about {file}");
+        };
+        assert_eq!(answers.get(1).map(|it| it.as_ref().unwrap_err().code), xattr, "{file}");
+        assert_eq!(answers.get(2), wanted, "{file}");
+    }
 }
 
 fn refusal(response: MetaResponse) -> Option<ErrorCode> {
@@ -78,6 +101,7 @@ async fn nothing_about_inline_files_is_proposed_before_the_upgrade_is_finalized(
         ),
         (CLIENT, MetaRequest::Inline(session, InlineRequest::Block(inode)), None),
         (CLIENT, MetaRequest::Inline(session, files), None),
+        (CLIENT, lookup(session, "file"), None),
         (
             NodeName::new(Role::Admin, 1),
             limit.once(),
@@ -99,5 +123,6 @@ async fn nothing_about_inline_files_is_proposed_before_the_upgrade_is_finalized(
             "{request:?}"
         );
     }
+    check_only_inline_files_come_with_a_block(&world, session).await;
     world.stop().await;
 }

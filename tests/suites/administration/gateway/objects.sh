@@ -32,6 +32,15 @@ two.complete_multipart_upload(**U, MultipartUpload={"Parts": [{"PartNumber": n, 
 s3.copy_object(**B, Key="copy", CopySource="first/large")
 same((get("large"), get("copy")), (b"".join(parts),) * 2)
 
+# A cached block ends with its object, whichever gateway replaces that.
+for writer, body in (s3, b"one"), (two, b"two"), (s3, b"six"):
+    writer.put_object(**B, Key="cached", Body=body)
+    same([get("cached"), get("cached"), get("cached", Range="bytes=-1")], [body, body, body[2:]])
+with open(f"{M}/first/cached", "r+") as file: file.write("m")
+same(get("cached"), b"mix")
+s3.delete_object(**B, Key="cached")
+same(code(get, key="cached"), "NoSuchKey")
+
 # A body is inline, staged after the gateway has received it, or streamed.
 SIZES = 1, 2_000, 5_000
 racer = lambda n: bytes([n]) * SIZES[n % 3]
