@@ -137,7 +137,7 @@ pub enum NamespaceAnswer {
     Directory { entries: Vec<DirectoryEntry>, end: bool },
     Names { names: Vec<ListedName>, end: bool },
     Parent(InodeId),
-    Xattr(Vec<u8>),
+    Xattr(#[serde(with = "crate::codec::in_bulk")] Vec<u8>),
     XattrNames(Vec<Vec<u8>>),
     Lock(Option<FileLock>),
     StatFs(StatFs),
