@@ -99,14 +99,14 @@ impl Mount {
                     tokio::time::sleep(dfs_file::retry::pause(attempt) / 8).await;
                     self.refresh(file, deadline).await?;
                 }
-                Ok(attributes) => {
+                Ok(attributes) if attributes.length_bytes == length => {
                     self.kernel_pages
                         .zeroed(file.inode, before.min(length)..before.max(length));
                     return Ok(attributes);
                 }
-                Err(error) => {
+                outcome => {
                     self.kernel_pages.forget(file.inode, before.max(length));
-                    return Err(error);
+                    return outcome;
                 }
             }
         }
@@ -363,6 +363,9 @@ impl Mount {
     /// Makes one complete cut. Fails with `StaleCut` if another mount begins one in the meantime,
     /// or has made the file shorter than that. The caller must hold the commit turn, and this mount
     /// must have no uncommitted length.
+    ///
+    /// A truncation takes effect when it begins, so it succeeds if another mount takes over its cut.
+    /// Repeating it would remove what that mount has written since.
     async fn cut_once(
         self: &Arc<Self>,
         file: &Arc<FileState>,
@@ -421,10 +424,18 @@ impl Mount {
             Cut::Shorten(_) => Some(before_bytes.max(data_end)),
             Cut::Garbage(_) => None,
         };
-        self.cut_chunks(file, length, before, cut, deadline).await?;
-        let attributes = self
-            .set_cut_length(file, caller, (length, mtime), cut, deadline)
-            .await?;
+        let finished = async {
+            self.cut_chunks(file, length, before, cut, deadline).await?;
+            self.set_cut_length(file, caller, (length, mtime), cut, deadline).await
+        };
+        let attributes = match finished.await {
+            Err(error) if error.code == ErrorCode::StaleCut && matches!(how, Cut::Shorten(_)) => {
+                self.refresh(file, deadline).await?;
+                let inner = file.inner.lock();
+                return Ok(inner.view(inner.attributes()));
+            }
+            outcome => outcome?,
+        };
         let mut inner = file.inner.lock();
         let ended = inner.cut();
         match how {

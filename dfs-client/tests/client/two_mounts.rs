@@ -79,6 +79,37 @@ async fn an_append_does_not_wait_for_the_cut_of_a_mount_that_has_lost_its_lease(
     assert_eq!(writer.read(appending, 0, 100).await.unwrap(), b"one 2"[..]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_truncation_that_another_mount_has_finished_is_not_repeated() {
+    let cluster = Cluster::start(1, Servers::NEW, false);
+    let ((cutter, wire), (writer, _)) = (mount(&cluster, 1).await, mount(&cluster, 2).await);
+    let log = name("log");
+    let made = cutter.create(ROOT, InodeId::ROOT, &log, 0o644, IfExists::Fail);
+    let (file, handle) = made.await.unwrap();
+    cutter.write(handle, 0, Bytes::from_static(b"one two")).await.unwrap();
+    cutter.fsync(handle, SyncScope::All).await.unwrap();
+    let mode = OpenMode {
+        read: true,
+        write: true,
+        append: true,
+        ..OpenMode::default()
+    };
+    let (_, appending, _) = writer.open(file.inode, mode).await.unwrap();
+
+    wire.cut(Cable::Nodes, 8_000);
+    let truncate = cutter.set_attributes(ROOT, file.inode, SetAttributes::default(), Some(4), Some(handle));
+    let append = async {
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        assert_eq!(cluster.reported_length(file.inode), Some(4));
+        wire.cut(Cable::Group, 7_000);
+        writer.write(appending, 0, Bytes::from_static(b"2")).await.unwrap();
+        writer.fsync(appending, SyncScope::All).await.unwrap();
+    };
+    tokio::join!(truncate, append).0.unwrap();
+    assert_eq!(cluster.reported_length(file.inode), Some(5));
+    assert_eq!(writer.read(appending, 0, 100).await.unwrap(), b"one 2"[..]);
+}
+
 /// The kernel numbers the owner of a `flock` by the address of its open file, and uses that address
 /// again before the mount has heard of the release.
 #[tokio::test(start_paused = true)]
