@@ -90,6 +90,12 @@ impl FileCore {
                 || self.length() <= self.attributes.length_bytes.saturating_add(GROWTH_BYTES))
     }
 
+    /// Whether the file is growing, and an fsync has covered everything that was written to it.
+    pub fn is_promised(&self, hold: Option<Hold>) -> bool {
+        let promised = self.growing.map_or(0, |growing| growing.promised);
+        self.may_promise(hold) && self.dirty.is_empty() && self.pending.is_none_or(|pending| pending.number <= promised)
+    }
+
     /// Whether this commit of a held file may begin a growth, in the eyes of the group.
     pub fn may_begin_growth(&self, reason: CommitReason) -> bool {
         match (reason, self.growing) {

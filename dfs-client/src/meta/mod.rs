@@ -25,6 +25,7 @@ mod sequence;
 mod session;
 mod writing;
 
+pub(crate) use ahead::Pace;
 pub(crate) use buffers::Buffers;
 pub(crate) use name_cache::NameCache;
 
