@@ -108,14 +108,20 @@ async fn one(
     match check.await {
         Ok(report) => Ok(Some(view(&file.path, report))),
         Err(error) if error.code == ErrorCode::NotFound && file.entry().await?.is_none() => Ok(None),
-        // It was removed or replaced since its lookup.
-        Err(error) if error.code == ErrorCode::StaleInode => Ok(None),
-        Err(error) if error.retry_class() == dfs_common::RetryClass::Fatal => Ok(Some(FileView {
+        Err(error) => Ok(view_of_error(&file.path, error)?),
+    }
+}
+
+/// `None`: the file was removed or replaced since its lookup.
+fn view_of_error(path: &Path, error: dfs_common::Error) -> dfs_common::Result<Option<FileView>> {
+    match error.code {
+        ErrorCode::StaleInode => Ok(None),
+        code if code.retry_class() == dfs_common::RetryClass::Fatal => Ok(Some(FileView {
             sound: false,
             error: Some(error.to_string()),
-            ..view(&file.path, FileReport::default())
+            ..view(path, FileReport::default())
         })),
-        Err(error) => Err(error.context(file.path.display()).into()),
+        _ => Err(error.context(path.display())),
     }
 }
 
@@ -163,4 +169,17 @@ async fn files_below(place: &Target<'_>) -> Outcome<Vec<(PathBuf, InodeId)>> {
     place.walk(add).await?;
     files.sort();
     Ok(files)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replaced_file_is_skipped_and_a_damaged_one_is_reported() {
+        let outcome = |code: ErrorCode| view_of_error(Path::new("file"), code.into());
+        assert!(outcome(ErrorCode::StaleInode).unwrap().is_none());
+        assert!(!outcome(ErrorCode::Corrupt).unwrap().unwrap().sound);
+        assert_eq!(outcome(ErrorCode::Timeout).unwrap_err().code, ErrorCode::Timeout);
+    }
 }

@@ -39,7 +39,7 @@ enum Edit {
     SetLength(usize),
 }
 
-fn is_inline(attributes: &Attributes) -> bool {
+pub(super) fn is_inline(attributes: &Attributes) -> bool {
     attributes.file.as_ref().is_some_and(|it| it.placement.is_in_metadata())
 }
 
@@ -56,7 +56,7 @@ fn compare(who: &str, found: &[u8], wanted: &[u8]) -> Verdict {
     .into())
 }
 
-async fn read(mount: &Mount, handle: FileHandleId, size: usize) -> Verdict<Vec<u8>> {
+pub(super) async fn read(mount: &Mount, handle: FileHandleId, size: usize) -> Verdict<Vec<u8>> {
     Ok(Box::pin(mount.client().read(handle, 0, size as u32)).await?.to_vec())
 }
 

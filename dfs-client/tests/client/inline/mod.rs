@@ -3,13 +3,15 @@
 //!
 //! - `mount`: a client whose move can be stopped at each of its requests;
 //! - `files`: changes files around such moves, and compares them with a model;
-//! - `bank`: concurrent transfers beside that.
+//! - `bank`: concurrent transfers beside that;
+//! - `directed`: cases that random runs do not reach.
 //!
 //! `INLINE_SEEDS` is the number of seeds, and `INLINE_FROM` the first.
 
 #![allow(unreachable_pub, reason = "a module of tests")]
 
 mod bank;
+mod directed;
 mod files;
 mod mount;
 

@@ -13,11 +13,13 @@ use dfs_common::wire::lease::{LEASE_OVER_MS, LeasedRequest};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::{Attributes, Caller, NamespaceOp};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
-use dfs_common::{FileHandleId, InodeId, MetaId, StorageId, ValidName, codec};
+use dfs_common::{ChunkVersion, ErrorCode, FileHandleId, InodeId, Level, MetaId, StorageId, ValidName, codec};
 use tokio::sync::{Notify, watch};
 
 use super::{Verdict, World};
+use crate::harness::cluster::Cluster;
 use crate::harness::dice::Dice;
+use crate::harness::tenant::Tenant;
 use crate::harness::wire::{Cable, End, Loss, Wire};
 
 pub const ROOT: Caller = Caller { uid: 0, gid: 0 };
@@ -46,7 +48,19 @@ fn phase_of(request: &MetaRequest) -> Option<Phase> {
     }
 }
 
+/// A state of the servers that the connection imitates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fault {
+    /// The mount reads at ONE, and no chunk has reached a member after the head.
+    LaggingMembers,
+    /// A commit finds no inode left for an inline file.
+    InodeLimit,
+}
+
 struct Link {
+    cluster: Arc<Cluster>,
+    fault: Option<Fault>,
+    has_met_fault: AtomicBool,
     end: End,
     barrier: watch::Sender<Option<Phase>>,
     reached: Notify,
@@ -69,6 +83,13 @@ impl Transport for Link {
     fn meta<'a>(&'a self, server: MetaId, request: &'a MetaRequest) -> Reply<'a, MetaResponse> {
         Box::pin(async move {
             self.pass(phase_of(request), codec::encode(request).unwrap()).await;
+            if self.fault == Some(Fault::InodeLimit)
+                && let MetaRequest::Change(change) = request
+                && matches!(&change.op, NamespaceOp::Atomic(atomic) if atomic.has_inline_content())
+            {
+                self.has_met_fault.store(true, Ordering::Relaxed);
+                return Ok(MetaResponse::Failed(ErrorCode::QuotaExceeded.into()));
+            }
             self.end.meta(server, request).await
         })
     }
@@ -82,6 +103,13 @@ impl Transport for Link {
         Box::pin(async move {
             let phase = matches!(request, StorageRequest::Mutate(_)).then_some(Phase::WriteBlock);
             self.pass(phase, payload.concat()).await;
+            if self.fault == Some(Fault::LaggingMembers)
+                && matches!(request, StorageRequest::Read { chain, .. } if self.cluster.nodes_of(*chain)[0] != node)
+            {
+                self.has_met_fault.store(true, Ordering::Relaxed);
+                let (version, runs) = (ChunkVersion::NONE, Vec::new());
+                return Ok((StorageResponse::Read { version, runs }, Bytes::new()));
+            }
             self.end.storage(node, request, payload).await
         })
     }
@@ -96,14 +124,29 @@ pub(super) struct Mount {
 
 impl Mount {
     pub(super) async fn connect(world: &World, dice: &mut Dice) -> Verdict<Self> {
+        Self::connect_as(world, dice, world.tenant, None).await
+    }
+
+    pub(super) async fn connect_as(
+        world: &World,
+        dice: &mut Dice,
+        tenant: Tenant,
+        fault: Option<Fault>,
+    ) -> Verdict<Self> {
         let link = Arc::new(Link {
-            end: End(Wire::of(world.tenant.name(), &world.cluster, dice.next())),
+            cluster: Arc::clone(&world.cluster),
+            fault,
+            has_met_fault: AtomicBool::new(false),
+            end: End(Wire::of(tenant.name(), &world.cluster, dice.next())),
             barrier: watch::Sender::new(None),
             reached: Notify::new(),
             has_leaked: AtomicBool::new(false),
         });
         let (label, top) = (format!("mount-{}", dice.next()), world.top);
-        let mut options = world.tenant.options(label.clone());
+        let mut options = tenant.options(label.clone());
+        if fault == Some(Fault::LaggingMembers) {
+            options.read_level = Some(Level::One);
+        }
         // A stalled move outlasts all faults of the others.
         options.deadline = Duration::from_mins(2);
         let client = Box::pin(Client::connect_over(options, Arc::clone(&link) as _)).await?;
@@ -118,6 +161,10 @@ impl Mount {
 
     pub const fn client(&self) -> &Client {
         self.dfs.client()
+    }
+
+    pub fn has_met_fault(&self) -> bool {
+        self.link.has_met_fault.load(Ordering::Relaxed)
     }
 
     pub fn begin(&self) -> Transaction {

@@ -12,6 +12,7 @@ use dfs_common::{
 use super::atomic::{atomic, commit, step};
 use super::{TOP, access, clones, quotas, snapshots, volumes};
 use crate::command::{CommandKind, KeyCommand};
+use crate::store::keys;
 use crate::testing::{Bench, key};
 
 const REFUSED: Result<(), ErrorCode> = Err(ErrorCode::NotSupported);
@@ -378,5 +379,41 @@ fn a_user_needs_rights_for_the_block_and_for_the_move() {
             place(&mut bench, inode, Placement::Moving),
             Err(ErrorCode::AccessDenied)
         );
+    }
+}
+
+#[test]
+fn no_capability_allows_writes_before_the_move_begins() {
+    let mut bench = finalized(Bench::new());
+    let inode = new_file(&mut bench, "file");
+    access::attributes(&mut bench, inode, access::owned(0o600)).unwrap();
+    let user = access::add(&mut bench, access::user("alice", &[]));
+    let session = access::open_session(&mut bench, user);
+    for placement in [Placement::Inline, Placement::Moving, Placement::Chains] {
+        advance(&mut bench, inode, placement);
+        let capability = bench.state.capability(session, inode).unwrap().unwrap();
+        assert_eq!(
+            (capability.read, capability.write),
+            (true, placement != Placement::Inline)
+        );
+    }
+}
+
+/// The flags are the last byte of the inode's row, and the block is stored without a header.
+#[test]
+fn golden_bytes_of_each_placement() {
+    let mut bench = finalized(Bench::new());
+    let inode = new_file(&mut bench, "file");
+    let row = |bench: &Bench, key: &[u8]| bench.rows().into_iter().find(|it| it.0 == key).unwrap().1;
+    let block_key = [&b"I"[..], &inode.0.to_be_bytes()[..]].concat();
+    assert_eq!(row(&bench, &block_key), sealed(LENGTH).0);
+    let length = row(&bench, &keys::inode(inode)).len();
+    for (placement, flags) in [
+        (Placement::Inline, 4_u8),
+        (Placement::Moving, 8),
+        (Placement::Chains, 0),
+    ] {
+        advance(&mut bench, inode, placement);
+        assert_eq!(row(&bench, &keys::inode(inode))[length - 1..], [flags], "{placement:?}");
     }
 }
