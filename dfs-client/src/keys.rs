@@ -364,7 +364,7 @@ impl Keys {
             let (recipient, volume) = (Recipient::generate()?, claim.volume);
             let (to, revision) = (recipient.public_key(), self.known.lock().announced);
             let answer = Box::pin(service.ask(&KeyRequest::Fetch { claim, purpose, to }, deadline)).await;
-            let answer = answer.map_err(|error| error.context(format_args!("the keys of volume {volume}")))?;
+            let answer = answer.map_err(|error| explain_failed_fetch(error, volume))?;
             let KeyResponse::Keks(answer) = answer else {
                 return Err(Reason::Mismatch.into());
             };
@@ -478,6 +478,17 @@ impl Keys {
     }
 }
 
+/// An outage concerns all servers and volumes, though its error names only one server.
+fn explain_failed_fetch(error: Error, volume: VolumeId) -> Error {
+    if matches!(error.code, ErrorCode::Unreachable | ErrorCode::Timeout) {
+        error.context("no key server hands out keys (see: dfs keys status); one of the attempts")
+    } else if volume == VolumeId::DEFAULT {
+        error.context("the keys of the default volume")
+    } else {
+        error.context(format_args!("the keys of volume {volume}"))
+    }
+}
+
 /// A file's key as the metadata group has it now. Caches keep an old one, since it is the same key.
 async fn present_key(leader: &Leader, session: SessionId, inode: InodeId, deadline: Instant) -> Result<WrappedKey> {
     let reads = vec![NamespaceRead::GetAttributes { inode }];
@@ -490,5 +501,22 @@ async fn present_key(leader: &Leader, session: SessionId, inode: InodeId, deadli
     match answers.pop().transpose()? {
         Some(NamespaceAnswer::Attributes(Attributes { file: Some(file), .. })) => Ok(file.key),
         _ => Err(Reason::Mismatch.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outage_of_the_key_servers_names_the_next_step_and_no_volume() {
+        for code in [ErrorCode::Unreachable, ErrorCode::Timeout] {
+            let error = explain_failed_fetch(code.into(), VolumeId::DEFAULT);
+            assert_eq!(error.code, code);
+            assert!(
+                error.detail.contains("dfs keys status") && !error.detail.contains("volume"),
+                "{error}"
+            );
+        }
     }
 }

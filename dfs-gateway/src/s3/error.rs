@@ -67,14 +67,23 @@ pub(super) fn of_cluster(error: Error) -> S3Error {
         }
         code => {
             tracing::warn!(%error, "a request has failed");
-            if code.retry_class() == RetryClass::Fatal && code != ErrorCode::SessionExpired {
+            let code = if code.retry_class() == RetryClass::Fatal && code != ErrorCode::SessionExpired {
                 S3ErrorCode::InternalError
             } else {
                 S3ErrorCode::ServiceUnavailable
-            }
+            };
+            return S3Error::with_message(code, public_message(&error));
         }
     };
     S3Error::with_message(code, detail)
+}
+
+/// What any caller may learn of a failure. Its detail can name servers and their addresses.
+pub(crate) fn public_message(error: &Error) -> String {
+    format!(
+        "The request has failed ({}); the gateway's log has the cause",
+        error.code
+    )
 }
 
 pub(crate) trait OrS3<T> {
@@ -103,4 +112,26 @@ pub(super) fn not_set(code: &'static str) -> S3Error {
 
 pub(crate) fn needs_finalize() -> S3Error {
     s3_error!(NotImplemented, "This needs an upgraded cluster: dfs upgrade finalize")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_of_the_cluster_shows_no_server() {
+        for (code, wanted) in [
+            (ErrorCode::Unreachable, S3ErrorCode::ServiceUnavailable),
+            (ErrorCode::Timeout, S3ErrorCode::ServiceUnavailable),
+            (ErrorCode::Incompatible, S3ErrorCode::InternalError),
+        ] {
+            let shown = of_cluster(Error::from(code).context("keys-1 at 192.0.2.1:7300"));
+            assert_eq!(*shown.code(), wanted);
+            let message = shown.message().unwrap();
+            assert!(
+                !message.contains("keys-1") && !message.contains("192.0.2.1"),
+                "{message}"
+            );
+        }
+    }
 }

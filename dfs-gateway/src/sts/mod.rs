@@ -24,7 +24,7 @@ use self::token::{KEY_PREFIX, SessionToken};
 pub(crate) use self::xml::refusal;
 use crate::edge::{Edge, unix_seconds};
 use crate::iam::ACCOUNT;
-use crate::s3::error::{OrS3, slow_down};
+use crate::s3::error::{OrS3, public_message, slow_down};
 
 /// ID tokens that the key service checks for this process at a time. Anybody can cause that.
 static CHECKS: Semaphore = Semaphore::const_new(8);
@@ -93,7 +93,10 @@ async fn web_identity(edge: &Edge, id_token: &str) -> S3Result<Signer> {
         let code = match error.code {
             ErrorCode::InvalidArgument | ErrorCode::NotSupported | ErrorCode::NoKey => Some("InvalidIdentityToken"),
             ErrorCode::SessionExpired => Some("ExpiredTokenException"),
-            ErrorCode::Timeout => Some("IDPCommunicationError"),
+            ErrorCode::Timeout => {
+                tracing::warn!(%error, "an ID token could not be checked");
+                return Err(bad_request("IDPCommunicationError", &public_message(error)));
+            }
             _ => None,
         };
         if let Some(code) = code {
