@@ -259,6 +259,10 @@ singles! {
             "Pieces of files that were read ahead when a program asked for them.";
         ReadAheadMisses = "dfs_mount_read_ahead_misses", None, Counter, MOUNTS,
             "Pieces of files that were fetched when a program asked for them.";
+        InlineWrites = "dfs_inline_writes", None, Counter, META,
+            "Inline files that commits have written while this server led. A repeated request counts again.";
+        InlineMoves = "dfs_inline_moves", None, Counter, META,
+            "Moves of inline files to storage nodes that clients have finished while this server led.";
     }
 }
 
@@ -341,6 +345,8 @@ singles! {
         LeasedInodes = "dfs_leased_inodes", None, Gauge, META, "Inodes that mounts may cache. Only at the leader.";
         Inodes = "dfs_inodes", None, Gauge, META, "Files, directories and links. Only at the leader.";
         Orphans = "dfs_orphans", None, Gauge, META, "Removed files whose data is still stored. Only at the leader.";
+        InlineSuspended = "dfs_inline_suspended", None, Gauge, META,
+            "1 if new small files go to storage nodes because a metadata disk is low. Only at the leader.";
 
         StorageDiskBytes = "dfs_storage_disk_size", Bytes, Gauge, STORAGE, "Space that the node may use.";
         StorageDiskUsedBytes = "dfs_storage_disk_used", Bytes, Gauge, STORAGE, "Space that its chunks take.";

@@ -211,9 +211,13 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
         Health::Degraded,
         "The disk of a metadata or key server is nearly full",
         [
-            "Other programs have filled it, or the file system has more names than the disk has room for.",
-            "When it is full and this server leads, nothing new can be created, and the severity is `failed`. Reading and removing still work.",
-            "Make room on the disk that holds `/var/lib/dfs`. No restart is needed.",
+            "Other programs have filled it, or the file system has more names and inline files than the disk has \
+             room for.",
+            "While a metadata disk is low, no new file is inline, so small files take longer to write. When the \
+             disk is full and this server leads, nothing new can be created, and the severity is `failed`. Reading \
+             and removing still work.",
+            "Make room on the disk that holds `/var/lib/dfs`. No restart is needed. `dfs volume set DIR --inline 0` \
+             keeps the content of a volume's new files off metadata disks.",
         ],
     ),
     entry(

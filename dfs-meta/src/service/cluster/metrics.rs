@@ -75,6 +75,8 @@ pub(crate) fn read(shared: &Shared, readings: &mut Readings) {
     }
     if leads {
         read_cluster(shared, &engine, readings);
+        let is_low = engine.self_reports.values().any(|it| it.room.is_low());
+        readings.set(Reading::InlineSuspended, f64::from(u8::from(is_low)));
         if let Ok(all) = shared.state.feeds(shared.clock.command_time()) {
             let behind = all.feeds.values().filter(|feed| feed.is_behind()).count();
             let lag_seconds = all.feeds.values().map(|feed| feed.lag_seconds).max();

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dfs_common::inline::Placement;
 use dfs_common::wire::hold::ListGrant;
 use dfs_common::wire::lease::{LeasedAnswer, LeasedRequest};
 use dfs_common::wire::meta::{AwaitedAnswer, AwaitedLock, ChangeAnswer, ChangeRequest, MAX_BEHIND, MetaResponse, Run};
@@ -101,7 +102,11 @@ async fn make(shared: &Arc<Shared>, mut change: ChangeRequest, time: Duration) -
         NamespaceOp::ReturnLocks { .. } => Some(Vec::new()),
         _ => None,
     };
+    let ends_move = matches!(change.op, NamespaceOp::Place { placement, .. } if placement == Placement::Chains);
     let made = shared.change(change, Instant::now() + time).await?;
+    if ends_move && made.outcome.is_ok() {
+        dfs_metrics::Count::InlineMoves.add(1);
+    }
     if let Some(inodes) = returned.filter(|_| made.outcome.is_ok()) {
         shared.note_returned(session, &inodes);
     }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use dfs_common::wire::meta::{ChangeRequest, MetaResponse};
 use dfs_common::wire::namespace::{NamespaceOp, NamespaceRead, StatFs};
 use dfs_common::wire::transaction::{
-    Atomic, CLAIM_EVERY_MS, COMMIT_MAX_BYTES, Claim, Guard, LABEL_MAX_BYTES, LOCKS_MAX, LockName, TransactionAnswer,
-    TransactionId, TransactionRequest,
+    Atomic, CLAIM_EVERY_MS, COMMIT_MAX_BYTES, Claim, Content, Guard, LABEL_MAX_BYTES, LOCKS_MAX, LockName,
+    TransactionAnswer, TransactionId, TransactionRequest,
 };
 use dfs_common::{ErrorCode, InodeId, Result, SessionId, codec};
 use dfs_lease::Access;
@@ -67,6 +67,10 @@ pub(super) async fn commit(
             Outcome::Obstructed(obstacle) => shared.clear(obstacle, until).await?,
             Outcome::Change(Err(error)) if error.code == ErrorCode::Overloaded => {}
             Outcome::Change(outcome) => {
+                if outcome.is_ok() {
+                    let inline = atomic.contents().filter(|it| matches!(it, Content::Inline(_)));
+                    dfs_metrics::Count::InlineWrites.add(inline.count() as u64);
+                }
                 if let Some(number) = atomic.number {
                     let session = change.session;
                     end(shared, TransactionId { session, number });

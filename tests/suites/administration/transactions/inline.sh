@@ -7,6 +7,10 @@
 V=$M/v
 inline() { for name; do dfs where "$V/$name" -o json; done | jq .inline | xargs; }
 limit() { dfs volume show "$V" -o json | jq .inline_bytes; }
+metric() {
+    jq -r '.[] | select(.labels.role == "meta") | "http://\(.targets[0])/metrics"' "$D/metrics.json" |
+        xargs curl -sSf --noproxy '*' | awk -v name="dfs_inline_$1" '$1 == name {sum += $2} END {print sum}'
+}
 fails '4 KiB' dfs volume create "$V" --inline 4097; test ! -e "$V"
 dfs user add alice --to alice --uid 1500; dfs volume create "$V"; chmod 755 "$V"; is "$(limit)" 1024
 mkdir second user; dfs mount second; dfs mount --cluster alice/cluster.toml user
@@ -18,6 +22,7 @@ dfs txn run "$V" -- sh -ec "cp -r $L/expected/* .; chmod 644 kept; chmod 600 sec
 dfs txn run "$V/all" -- cp "$L/expected/kept" .; cp expected/kept expected/all
 diff -r expected second/v; is "$(cat user/v/kept)" kept; fails denied cat user/v/secret
 is "$(inline appended cut mapped secret 1024 1025 all/kept)" 'true true true true true false false'
+test "$(metric writes_total)" -ge 6; is "$(metric moves_total) $(metric suspended)" '0 0'
 says 'in the metadata' dfs where "$V/kept"; says 'sound: metadata 1' dfs verify "$V/kept"
 is "$(dfs verify "$V/kept" -o json | jq -c '.[0] | [.inline.blocks, .replicas]')" '[1,[]]'
 dfs snapshot create "$V" --name before; cp -r expected before
@@ -32,7 +37,7 @@ for top in expected "$V"; do
     python3 -c 'import mmap; m = mmap.mmap(0, 0); m[:1] = b"M"; m.flush()' <> "$top/mapped"
 done
 is "$(dfs clone "$V/kept" "$V/twin" -o json | jq .copied_bytes)" 5; cp expected/kept expected/twin
-is "$(inline appended cut mapped kept)" 'false false false true'
+is "$(inline appended cut mapped kept)" 'false false false true'; test "$(metric moves_total)" -ge 3
 diff -r expected second/v; is "$(cat user/v/.snapshots/before/appended)" appended
 dfs backup create "$V" --to "$R"; dfs backup restore "$R" restored; diff -r expected restored
 
