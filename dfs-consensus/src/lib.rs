@@ -46,6 +46,7 @@ mod replaced;
 pub mod room;
 mod small;
 mod snapshot;
+mod spares;
 mod standing;
 mod state_machine;
 #[cfg(test)]

@@ -14,9 +14,12 @@ use openraft::{AnyError, EntryPayload, OptionalSend, StorageIOError};
 
 use super::error::{ConsensusError, LogError};
 use super::log::Log;
-use super::snapshot::Snapshots;
-use super::state_machine::StateMachine;
-use super::types::{Entry, LogId, OutcomeBatch, Position, SnapshotMeta, StorageError, StoredMembership, TypeConfig};
+use super::room::Room;
+use super::snapshot::{Export, Snapshots};
+use super::state_machine::{MachineError, RowSink, StateMachine};
+use super::types::{
+    Entry, LogId, OutcomeBatch, Position, SnapshotMeta, StorageError, StoredMembership, TypeConfig, command_bytes,
+};
 
 #[derive(Clone)]
 pub(super) struct MachineStore {
@@ -177,12 +180,9 @@ impl RaftStateMachine<TypeConfig> for MachineStore {
                 .await
                 .map_err(|error| StorageError::from(StorageIOError::apply(last, AnyError::error(error))))?;
         }
-        let size = |entry: &Entry| match &entry.payload {
-            EntryPayload::Normal(batch) => batch.0.iter().map(bytes::Bytes::len).sum(),
-            EntryPayload::Blank | EntryPayload::Membership(_) => 0,
-        };
+
         let begun = Instant::now();
-        let outcomes = if entries.iter().map(size).sum::<usize>() <= INLINE_BYTES {
+        let outcomes = if command_bytes(&entries) <= INLINE_BYTES {
             self.apply_entries(&entries)
         } else {
             blocking(|| self.apply_entries(&entries))
@@ -264,10 +264,29 @@ async fn open_snapshot(meta: SnapshotMeta, path: PathBuf) -> Result<Snapshot<Typ
     })
 }
 
+/// An export that leaves the processor to requests.
+struct Throttled<'a>(&'a dyn StateMachine, &'a Room);
+
+/// After this much rest an export runs at full speed, since it keeps a copy of each row that
+/// changes meanwhile.
+const EXPORT_REST_MAX: Duration = Duration::from_secs(30);
+
+impl Export for Throttled<'_> {
+    fn export(&self, sink: &mut RowSink<'_>) -> Result<Vec<u8>, MachineError> {
+        let mut throttle = dfs_tasks::Throttle::begin();
+        StateMachine::export(self.0, &mut |key, value| {
+            if throttle.rested() < EXPORT_REST_MAX && !self.1.is_closing() {
+                throttle.step(std::thread::sleep);
+            }
+            sink(key, value)
+        })
+    }
+}
+
 impl RaftSnapshotBuilder<TypeConfig> for MachineStore {
     async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>, StorageError> {
         let (snapshots, machine) = (self.snapshots.clone(), self.machine.clone());
-        let built = dfs_tasks::spawn_blocking(move || snapshots.build(&*machine))
+        let built = dfs_tasks::spawn_blocking(move || snapshots.build(&Throttled(&*machine, &snapshots.room)))
             .await
             .map_err(|error| write_failed(&error))?;
         let (meta, path) = built.map_err(|error| write_failed(&error))?;

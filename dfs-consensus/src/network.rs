@@ -25,6 +25,8 @@ use super::confirm::{Confirmations, HEARTBEAT_INTERVAL_MS, leader_id};
 use super::error::Refusal;
 use super::hearing::QuorumWatch;
 use super::log::Log;
+use super::spares::{self, Spares};
+use super::types::command_bytes;
 use super::types::{LogId, TypeConfig, Vote};
 
 pub(super) const KIND_APPEND: u8 = 1;
@@ -114,6 +116,7 @@ pub(super) struct LinkFactory {
     pub(super) log: Log,
     pub(super) hearing: Arc<Mutex<QuorumWatch>>,
     pub(super) canvassed: EarlyVotes,
+    pub(crate) spares: Arc<Mutex<Spares>>,
 }
 
 /// For each server, a request for its vote that was sent ahead of the engine, and its answer that
@@ -269,6 +272,13 @@ impl RaftNetwork<TypeConfig> for Link {
             sent,
             matched: rpc.entries.last().map(|entry| entry.log_id).or(rpc.prev_log_id),
         });
+        let size = (rpc.entries.len(), command_bytes(&rpc.entries));
+        if let Some(last) = rpc.entries.last().filter(|_| answer.is_success())
+            && self.network.spares.lock().acknowledge(self.to, last.log_id, size)
+        {
+            // The engine reads the next entries only when it has this answer.
+            tokio::time::sleep(spares::REST).await;
+        }
         Ok(answer)
     }
 

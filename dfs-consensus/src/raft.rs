@@ -10,12 +10,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::machine::LAST_APPLY;
 use async_trait::async_trait;
-use dfs_common::Error;
-use dfs_common::MetaId;
 use dfs_common::wire::meta::LEADER_CONFIRMED_MS;
 use dfs_common::wire::observe::{About, SpanKind};
+use dfs_common::{Error, MetaId};
 use dfs_metrics::{CONSENSUS, ConsensusStep};
 use dfs_net::{BootInstant, BoxFuture, wall_clock};
 use dfs_tasks::Span;
@@ -36,17 +34,22 @@ use super::links::{self, Links};
 use super::listening::{Poller, SelfReports};
 use super::log::{Log, LogStore};
 use super::machine::MachineStore;
-use super::network::{EarlyVotes, KIND_APPEND, KIND_HELLO, KIND_LOG_END, KIND_MAY_I_STAND, KIND_RESIGN};
-use super::network::{KIND_LINKS, KIND_SNAPSHOT_PART, KIND_VOTE, LinkFactory, Transport};
+use super::network::{
+    EarlyVotes, KIND_APPEND, KIND_HELLO, KIND_LINKS, KIND_LOG_END, KIND_MAY_I_STAND, KIND_RESIGN, KIND_SNAPSHOT_PART,
+    KIND_VOTE, LinkFactory, Transport,
+};
 use super::options::{RaftOptions, raft_config};
-use super::queues::{BarrierReply, MAX_WAITING_COMMANDS, MAX_WAITING_READERS, Proposal};
-use super::queues::{confirm_reads, propose_batches};
+use super::queues::{
+    BarrierReply, MAX_WAITING_COMMANDS, MAX_WAITING_READERS, Proposal, confirm_reads, propose_batches,
+};
 use super::recovery::recover;
 use super::relief::relieve;
 use super::room::RoomLeft;
+use super::spares::Spares;
 use super::standing::Candidate;
 use super::state_machine::StateMachine;
 use super::types::{MAX_COMMAND_SIZE_BYTES, Raft, TypeConfig};
+use crate::machine::LAST_APPLY;
 
 /// The Raft engine.
 pub struct RaftConsensus {
@@ -107,6 +110,7 @@ impl RaftConsensus {
                 log: log.clone(),
                 hearing: hearing.clone(),
                 canvassed: Arc::default(),
+                spares: Arc::new(Mutex::new(Spares::new(members.len()))),
             };
             let canvassed = Arc::clone(&network.canvassed);
             let store = LogStore {

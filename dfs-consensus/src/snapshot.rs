@@ -41,6 +41,9 @@ const END: u32 = 2;
 /// Rows are collected up to this size before they are sealed.
 const FRAME_BYTES: usize = 256 << 10;
 
+/// The log shares the disk, and its syncs must not wait behind a whole snapshot.
+const FRAMES_A_SYNC: u64 = 16;
+
 /// A frame holds at least one row, however large. This bounds what a reader allocates.
 pub(super) const MAX_FRAME_BYTES: usize = 16 << 20;
 
@@ -101,7 +104,7 @@ pub(super) struct Snapshots {
     directory: PathBuf,
     cluster: ClusterId,
     sealer: Arc<dyn Seal>,
-    room: Arc<Room>,
+    pub(crate) room: Arc<Room>,
     current: Mutex<Option<(SnapshotMeta, PathBuf)>>,
     /// Entries below this index are in a verified snapshot. Shared with the log.
     covered: watch::Sender<u64>,
@@ -199,6 +202,12 @@ impl<'a> FrameWriter<'a> {
         }
         let rows = std::mem::take(&mut self.rows);
         self.frame(ROWS, &rows)?;
+        if self.number.is_multiple_of(FRAMES_A_SYNC) {
+            self.file
+                .get_ref()
+                .sync_data()
+                .map_err(LogError::io("syncing", self.path))?;
+        }
         self.rows = rows;
         self.rows.clear();
         Ok(())

@@ -40,3 +40,12 @@ pub(super) struct Position {
     pub(super) applied: Option<LogId>,
     pub(super) membership: StoredMembership,
 }
+
+/// The size of the commands in these entries.
+pub(crate) fn command_bytes(entries: &[Entry]) -> usize {
+    let size = |entry: &Entry| match &entry.payload {
+        openraft::EntryPayload::Normal(batch) => batch.0.iter().map(bytes::Bytes::len).sum(),
+        _ => 0,
+    };
+    entries.iter().map(size).sum()
+}

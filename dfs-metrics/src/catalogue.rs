@@ -280,6 +280,8 @@ singles! {
 
         ClusterProtocol = "dfs_cluster_protocol", None, Gauge, META,
             "The protocol of the last upgrade that was finalized.";
+        ApplySeconds = "dfs_metadata_apply_cpu", Seconds, Counter, META,
+            "CPU time for applying commands, which only one thread at a time can do.";
         Leads = "dfs_metadata_leads", None, Gauge, META, "1 if this server leads the metadata group.";
         BannedServers = "dfs_metadata_banned_servers", None, Gauge, META,
             "Metadata servers that have contradicted themselves, and have not been replaced.";

@@ -24,6 +24,7 @@ pub mod recorder;
 mod shelf;
 mod span;
 mod spawn;
+mod throttle;
 pub mod trace;
 
 pub use contained::{contained, tolerated};
@@ -34,6 +35,7 @@ pub use program::program;
 pub use shelf::Shelf;
 pub use span::Span;
 pub use spawn::{BlockingTask, erased, spawn, spawn_blocking};
+pub use throttle::{Throttle, thread_time};
 
 use dfs_common::wire::observe::{Answer, Question};
 

@@ -52,9 +52,17 @@ pub struct Metrics(String);
 impl Metrics {
     /// How often an operation of a family such as `dfs_disk_operation` has ended.
     pub fn count(&self, family: &str, operation: &str) -> Result<usize> {
-        let series = format!("{family}_duration_seconds_count{{operation=\"{operation}\"}} ");
-        let value = self.0.lines().find_map(|line| line.strip_prefix(series.as_str()));
-        Ok(value.with_context(|| format!("no metric {series}"))?.parse()?)
+        Ok(self
+            .value(&format!("{family}_duration_seconds_count{{operation=\"{operation}\"}}"))?
+            .parse()?)
+    }
+
+    pub fn value(&self, series: &str) -> Result<&str> {
+        let value = self
+            .0
+            .lines()
+            .find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
+        value.with_context(|| format!("no metric {series}"))
     }
 }
 

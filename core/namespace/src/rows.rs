@@ -234,10 +234,14 @@ pub struct Counters {
 impl InodeRow {
     /// Reads the row of an inode, and refuses one that no operation can have written.
     pub(crate) fn get<R: Rows + ?Sized>(rows: &R, inode: InodeId) -> Result<Option<Self>, StoreError> {
-        let row: Option<Self> = store::get_often(rows, &keys::inode_array(inode))?;
-        match row.as_ref().and_then(Self::flaw) {
+        let key = keys::inode_array(inode);
+        let Some(value) = rows.value(&key)? else {
+            return Ok(None);
+        };
+        let row: &Self = store::decode_often(&key, &value)?;
+        match row.flaw() {
             Some(flaw) => Err(StoreError::Broken(format!("inode {inode} {flaw}"))),
-            None => Ok(row),
+            None => Ok(Some(row.clone())),
         }
     }
 
@@ -246,6 +250,12 @@ impl InodeRow {
     pub(crate) fn encode(&self) -> Result<Vec<u8>, StoreError> {
         assert_eq!(self.flaw(), None, "an operation has damaged an inode");
         store::encode(self)
+    }
+
+    /// Like [`Self::encode`], for a row that will be read soon.
+    pub(crate) fn to_value(&self) -> Result<store::Value, StoreError> {
+        assert_eq!(self.flaw(), None, "an operation has damaged an inode");
+        store::encode_kept(self)
     }
 
     /// What makes this row impossible, if anything. Every server applies the same commands, so a

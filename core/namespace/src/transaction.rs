@@ -243,7 +243,7 @@ impl<'t, 's, S: Rows + ?Sized> Transaction<'t, 's, S> {
     }
 
     pub(crate) fn put_inode(&mut self, inode: InodeId, row: &InodeRow) -> OpResult<()> {
-        self.rows.put(keys::inode(inode), row.encode()?);
+        self.rows.set(&keys::inode_array(inode), Some(row.to_value()?));
         Ok(())
     }
 

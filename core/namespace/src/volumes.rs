@@ -149,11 +149,11 @@ pub(crate) fn account<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, counters: &Co
     for (key, before, after) in rows.changed(b'i')? {
         for (value, sign) in [(before, -1), (after, 1)] {
             let Some(value) = value else { continue };
-            let row: InodeRow = store::decode(&key, &value)?;
+            let row: &InodeRow = store::decode_often(&key, &value)?;
             if row.volume != VolumeId::DEFAULT {
-                let change = changes.entry(row.volume).or_default().entry(owner_of(&row));
+                let change = changes.entry(row.volume).or_default().entry(owner_of(row));
                 change.or_default().include(Change {
-                    bytes: i128::from(sign) * i128::from(length_of(&row)),
+                    bytes: i128::from(sign) * i128::from(length_of(row)),
                     inodes: sign,
                 });
             }
@@ -196,7 +196,7 @@ fn add<S: Rows + ?Sized>(
     cause: Cause,
 ) -> OpResult<()> {
     let Some(row) = get(rows, volume)? else { return Ok(()) };
-    if rows.get(&keys::inode(row.root))?.is_none() {
+    if rows.value(&keys::inode_array(row.root))?.is_none() {
         rows.delete(keys::volume(volume));
         rows.delete(keys::usage(volume));
         // A deletion counts as a step, which a server of protocol 36 does not take.
@@ -433,7 +433,7 @@ fn record_opens<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, (volume, wanted): (
         return Err(Refusal::TooManyRecorded.into());
     }
     if has_changed {
-        rows.put(keys::RECORDED.to_vec(), store::encode(&all)?);
+        rows.put(keys::RECORDED, store::encode(&all)?);
     }
     Ok(())
 }

@@ -50,6 +50,10 @@ const SLOW: Duration = Duration::from_millis(200);
 /// Operations in one batch. Together with the size of an entry, this bounds the buffer.
 const MAX_BATCH_OPS: usize = 256;
 
+/// Linux caches a file in folios as large as the writes that filled it, and each later write and
+/// sync visits every block of its folio.
+const ZEROS_BYTES: usize = 32 << 10;
+
 /// The segment that is being written.
 #[derive(Debug)]
 pub(crate) struct OpenSegment {
@@ -98,14 +102,16 @@ pub(crate) fn zero_file(room: &Room, path: &Path, length: u64) -> Result<File, L
     options.read(true).write(true).create(true).truncate(true);
     let create = || room.patiently(DiskCall::Name, || options.open(path));
     let file = patiently(DiskCall::Name, create).map_err(LogError::io("creating", path))?;
-    let zeros = vec![0_u8; 1 << 20];
+    let zeros = vec![0_u8; ZEROS_BYTES];
     let mut at = 0;
     while at < length {
-        let some = (length - at).min(zeros.len() as u64) as usize;
+        let some = (length - at).min(1 << 20) as usize;
         let fill = || {
             room.patiently(DiskCall::Write, || {
                 room.check(some as u64)?;
-                file.write_all_at(&zeros[..some], at)
+                (0..some)
+                    .step_by(ZEROS_BYTES)
+                    .try_for_each(|done| file.write_all_at(&zeros[..ZEROS_BYTES.min(some - done)], at + done as u64))
             })
         };
         patiently(DiskCall::Write, fill).map_err(LogError::io("zero-filling", path))?;

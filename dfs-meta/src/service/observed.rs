@@ -4,14 +4,16 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use dfs_common::{MetaId, RoutingTable, codec};
+use dfs_consensus::{MachineError, Mode, RequiredIssues, RowSink, RowSource, StateMachine};
+use dfs_namespace::command::Command;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::clock::Clock;
 use super::shared::AppliedState;
-use dfs_consensus::{MachineError, Mode, RequiredIssues, RowSink, RowSource, StateMachine};
-use dfs_namespace::command::Command;
 
 #[derive(Debug)]
 pub(super) struct MetaMachine {
@@ -79,8 +81,12 @@ impl MetaMachine {
     }
 }
 
+/// The processor time that this process has used for applying commands.
+pub(super) static APPLY_TIME: Mutex<Duration> = Mutex::new(Duration::ZERO);
+
 impl StateMachine for MetaMachine {
     fn apply(&self, commands: &[&[u8]], position: &[u8]) -> Result<Vec<Vec<u8>>, MachineError> {
+        let before = dfs_tasks::thread_time();
         // Bytes that do not decode come from another version of this program. If this server
         // skipped a command that others apply, their states would differ. So it stops.
         let commands = commands
@@ -93,6 +99,7 @@ impl StateMachine for MetaMachine {
         }
         self.publish_if_newer();
         let outcomes = outcomes.iter().map(codec::encode).collect::<Result<Vec<_>, _>>()?;
+        *APPLY_TIME.lock() += dfs_tasks::thread_time().saturating_sub(before);
         Ok(outcomes)
     }
 

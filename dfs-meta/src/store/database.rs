@@ -101,17 +101,19 @@ fn checked_sum(tree: &sled::Tree) -> Result<Sum, Box<dyn std::error::Error + Sen
     }
 }
 
-fn write_rows(tree: &sled::Tree, encoded: &[u8]) -> sled::Result<()> {
-    writes::decode(encoded).try_for_each(|(key, value)| match value {
-        Some(value) => tree.insert(key, value).map(drop),
-        None => tree.remove(key).map(drop),
-    })
+fn write_rows(tree: &sled::Tree, encoded: &[u8], step: &mut dyn FnMut()) -> sled::Result<()> {
+    writes::decode(encoded)
+        .inspect(|_| step())
+        .try_for_each(|(key, value)| match value {
+            Some(value) => tree.insert(key, value).map(drop),
+            None => tree.remove(key).map(drop),
+        })
 }
 
 /// Completes a batch that a crash has interrupted. The checksum notices a damaged record.
 fn redo(database: &sled::Db, tree: &sled::Tree) -> sled::Result<()> {
     if let Some(record) = database.get(REDO_KEY)? {
-        write_rows(tree, &record)?;
+        write_rows(tree, &record, &mut || ())?;
         database.remove(REDO_KEY)?;
     }
     Ok(())
@@ -168,12 +170,12 @@ impl Database {
 
     /// Commits rows together with the resulting checksum: a crash leaves all of them or none.
     /// Readers may see a part of them meanwhile.
-    pub(super) fn commit(&self, mut rows: Writes, sum: Sum) -> Result<(), StoreError> {
+    pub(super) fn commit(&self, mut rows: Writes, sum: Sum, step: &mut dyn FnMut()) -> Result<(), StoreError> {
         let (tree, database) = self.handles()?;
         rows.push(&CHECKSUM_KEY, Some(&sum.checksum.to_le_bytes()));
         database
             .insert(REDO_KEY, rows.as_bytes())
-            .and_then(|_| write_rows(tree, rows.as_bytes()))
+            .and_then(|_| write_rows(tree, rows.as_bytes(), step))
             .and_then(|()| database.remove(REDO_KEY).map(drop))
             .map_err(backend("committing a batch"))
     }
@@ -181,7 +183,7 @@ impl Database {
     /// Like [`Database::commit`], for a database that no start uses before it is complete.
     pub(super) fn fill(&self, mut rows: Writes, sum: Sum) -> Result<(), StoreError> {
         rows.push(&CHECKSUM_KEY, Some(&sum.checksum.to_le_bytes()));
-        write_rows(self.tree()?, rows.as_bytes()).map_err(backend("copying rows"))
+        write_rows(self.tree()?, rows.as_bytes(), &mut || ()).map_err(backend("copying rows"))
     }
 
     pub(super) fn flush(&self) -> Result<(), StoreError> {

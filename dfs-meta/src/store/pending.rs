@@ -3,11 +3,11 @@
 //! Many rows are short-lived: the answer to a change, or a removed file that waits to be purged. A
 //! batch keeps only the last value of each row, so the larger it is, the fewer of them are written.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::ops::Bound;
+use std::collections::hash_map::Entry;
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
-use dfs_namespace::store::Batch;
+use dfs_namespace::store::{Batch, Key, Value};
 
 /// Rows in one merged batch: some seconds of heavy load.
 const MAX_BATCH_ROWS: usize = 32 << 10;
@@ -23,40 +23,55 @@ const MAX_BATCH_BYTES_WHILE_LOW: usize = 1 << 20;
 const MAX_ROWS: usize = 4 * MAX_BATCH_ROWS;
 const MAX_BYTES: usize = 32 << 20;
 
-/// Rows by key. `None`: the row is deleted.
-pub(super) type Changes = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
+/// Rows in order of keys. `None`: the row is deleted.
+pub(super) type Changes = Vec<(Key, Option<Value>)>;
 
 /// Whole commits that are written together.
 #[derive(Clone, Debug, Default)]
 pub(super) struct MergedBatch {
-    rows: Changes,
+    /// Clients choose parts of some keys, so the hash has a random seed.
+    rows: HashMap<Key, Option<Value>, lru::DefaultHasher>,
+    /// The keys of `rows`.
+    order: BTreeSet<Key>,
     /// Size of the keys and values in `rows`.
     bytes: usize,
 }
 
+fn size(key: &Key, value: Option<&Value>) -> usize {
+    key.len() + value.map_or(0, |value| value.len())
+}
+
 impl MergedBatch {
-    fn add(&mut self, commit: Batch) {
-        let size = |value: &Option<Vec<u8>>| value.as_ref().map_or(0, Vec::len);
-        for (key, value) in commit.into_rows() {
-            let key_bytes = key.len();
-            self.bytes += key_bytes + size(&value);
-            if let Some(replaced) = self.rows.insert(key, value) {
-                self.bytes -= key_bytes + size(&replaced);
+    fn set(&mut self, key: Key, value: Option<Value>) {
+        self.bytes += size(&key, value.as_ref());
+        match self.rows.entry(key) {
+            Entry::Occupied(mut row) => {
+                self.bytes -= size(row.key(), row.get().as_ref());
+                row.insert(value);
+            }
+            Entry::Vacant(row) => {
+                self.order.insert(row.key().clone());
+                row.insert(value);
             }
         }
     }
 
-    pub(super) fn keys(&self) -> impl ExactSizeIterator<Item = &[u8]> {
-        self.rows.keys().map(Vec::as_slice)
+    fn forget(&mut self, key: &Key) {
+        if let Some(value) = self.rows.remove(key) {
+            self.bytes -= size(key, value.as_ref());
+            self.order.remove(key);
+        }
     }
 
-    pub(super) fn to_batch(&self) -> Batch {
+    pub(super) fn keys(&self) -> impl ExactSizeIterator<Item = &Key> {
+        self.order.iter()
+    }
+
+    pub(super) fn to_batch(&self, step: &mut dyn FnMut()) -> Batch {
         let mut batch = Batch::default();
-        for (key, value) in &self.rows {
-            match value {
-                Some(value) => batch.put(key.clone(), value.clone()),
-                None => batch.delete(key.clone()),
-            }
+        for key in &self.order {
+            batch.set(key.clone(), self.rows[key].clone());
+            step();
         }
         batch
     }
@@ -92,45 +107,54 @@ impl Pending {
     }
 
     /// The newest row with this key: a value or a deletion.
-    pub(super) fn get(&self, key: &[u8]) -> Option<&Option<Vec<u8>>> {
+    pub(super) fn get(&self, key: &Key) -> Option<&Option<Value>> {
         self.batches.iter().rev().find_map(|batch| batch.rows.get(key))
     }
 
     /// The first rows from `from` to `to`, up to `limit` values and the deletions between them.
     pub(super) fn range(&self, from: &[u8], to: &[u8], limit: usize) -> Changes {
         let mut rows = Changes::new();
-        if to <= from {
-            return rows;
-        }
-        let range = (Bound::Included(from), Bound::Excluded(to));
-        let mut cursors: Vec<_> = (self.batches.iter())
-            .map(|batch| batch.rows.range::<[u8], _>(range).peekable())
+        let cursors = self
+            .batches
+            .iter()
+            .map(|batch| batch.order.range(Key::range(from, to)).peekable());
+        let mut cursors: Vec<_> = cursors
+            .filter_map(|mut cursor| cursor.peek().is_some().then_some(cursor))
             .collect();
         let mut values = 0;
         while values < limit
-            && let Some(key) = cursors.iter_mut().filter_map(|cursor| Some(cursor.peek()?.0)).min()
+            && let Some(key) = cursors.iter_mut().filter_map(|cursor| cursor.peek().copied()).min()
         {
-            let mut newest = None;
             for cursor in &mut cursors {
-                if let Some((_, value)) = cursor.next_if(|(next, _)| *next == key) {
-                    newest = value.as_ref();
-                }
+                cursor.next_if_eq(&key);
             }
+            let newest = self.get(key).cloned().flatten();
             values += usize::from(newest.is_some());
-            rows.insert(key.clone(), newest.cloned());
+            rows.push((key.clone(), newest));
         }
         rows
     }
 
-    /// Adds a commit. Returns whether a new batch begins with it.
-    pub(super) fn append(&mut self, commit: Batch) -> bool {
+    /// Adds a commit. Returns whether a new batch begins with it. A deleted row leaves nothing
+    /// behind if the store below is known to lack it, and no earlier batch has it.
+    pub(super) fn append(&mut self, commit: Batch, is_missing_below: impl Fn(&Key) -> bool) -> bool {
         let is_new = !self.batches.back().is_some_and(|last| self.fits(last, &commit));
         if is_new {
             self.batches.push_back(Arc::default());
         }
-        if let Some(last) = self.batches.back_mut() {
+        if let Some((last, earlier)) = self.batches.make_contiguous().split_last_mut() {
             // The last batch is never being written, so this copies nothing.
-            Arc::make_mut(last).add(commit);
+            let last = Arc::make_mut(last);
+            for (key, value) in commit.into_rows() {
+                if value.is_none()
+                    && !earlier.iter().any(|batch| batch.rows.contains_key(&key))
+                    && is_missing_below(&key)
+                {
+                    last.forget(&key);
+                } else {
+                    last.set(key, value);
+                }
+            }
         }
         is_new
     }
@@ -184,14 +208,29 @@ mod tests {
     fn rows_that_a_later_commit_removes_are_not_written_and_take_little_room() {
         let mut pending = Pending::default();
         for first in (0..20_000).step_by(1_000) {
-            pending.append(commit(first..first + 1_000, Some(&[0; 300])));
-            pending.append(commit(first..first + 1_000, None));
+            pending.append(commit(first..first + 1_000, Some(&[0; 300])), |_| false);
+            pending.append(commit(first..first + 1_000, None), |_| false);
         }
         assert_eq!((pending.len(), pending.oldest_bytes()), (1, 20_000 * 4));
-        let batch = pending.oldest().unwrap().to_batch();
+        let batch = pending.oldest().unwrap().to_batch(&mut || ());
         assert!(batch.iter().all(|(_, value)| value.is_none()));
         pending.written();
         assert_eq!((pending.len(), pending.fullness()), (0, 0));
+    }
+
+    #[test]
+    fn a_deletion_is_kept_only_while_an_older_row_may_exist() {
+        let mut pending = Pending::default();
+        pending.append(commit(0..2, Some(b"being written")), |_| true);
+        pending.oldest();
+        pending.append(commit(1..4, Some(b"new")), |_| true);
+        pending.append(commit(0..5, None), |key| key[3] != 3);
+        let left: Vec<_> = pending
+            .range(&[], &[0xff], 9)
+            .into_iter()
+            .map(|(key, value)| (key[3], value))
+            .collect();
+        assert_eq!(left, [(0, None), (1, None), (3, None)]);
     }
 
     #[test]
@@ -202,7 +241,7 @@ mod tests {
                 ..Pending::default()
             };
             for number in 0..30 {
-                pending.append(commit(number..number + 1, Some(&vec![0; 100 << 10])));
+                pending.append(commit(number..number + 1, Some(&vec![0; 100 << 10])), |_| false);
             }
             assert_eq!(pending.len(), batches);
         }
@@ -216,12 +255,12 @@ mod tests {
             commit(0..3, None),
             commit(2..4, Some(b"new")),
         ] {
-            pending.append(batch);
+            pending.append(batch, |_| false);
             pending.batches.push_back(Arc::default());
         }
-        let found: Vec<_> = pending.range(&[], &[0xff], 3).into_values().collect();
-        let value = |value: &[u8]| Some(value.to_vec());
+        let found: Vec<_> = pending.range(&[], &[0xff], 3).into_iter().map(|row| row.1).collect();
+        let value = |value: &[u8]| Some(Value::from(value.to_vec()));
         assert_eq!(found, [None, None, value(b"new"), value(b"new"), value(b"old")]);
-        assert_eq!(pending.get(&1_u32.to_be_bytes()), Some(&None));
+        assert_eq!(pending.get(&Key::new(&1_u32.to_be_bytes())), Some(&None));
     }
 }

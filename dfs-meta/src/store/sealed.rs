@@ -20,6 +20,9 @@ use super::database::{Database, Sum, backend};
 use super::digest::{self, DIGEST_KEY, StateDigest};
 use super::writes::Writes;
 
+/// More than the lengths and the seal that a row has in a redo record.
+const ROW_OVERHEAD_BYTES: usize = 64;
+
 /// Returns the number of the valid database. Removes everything else in the store's directory: an
 /// unfinished copy, and what a finished copy has left over.
 fn numbered(directory: &Path) -> std::io::Result<u64> {
@@ -154,9 +157,14 @@ impl Rows for SledStore {
 
 impl Store for SledStore {
     fn commit(&self, batch: Batch) -> Result<(), StoreError> {
+        self.commit_in_steps(batch, &mut || ())
+    }
+
+    fn commit_in_steps(&self, batch: Batch, step: &mut dyn FnMut()) -> Result<(), StoreError> {
         let mut writing = self.writing.lock();
         let current = self.current.read();
-        let mut sealed = Writes::default();
+        let mut sealed =
+            Writes::with_capacity(batch.bytes() + batch.len() * ROW_OVERHEAD_BYTES + 2 * writing.hash.as_bytes().len());
         let mut sum = writing.sum;
         let mut copied = writing.compaction.batch();
         let mut hash = writing.hash.clone();
@@ -171,6 +179,7 @@ impl Store for SledStore {
             Ok::<_, StoreError>(())
         };
         for (key, value) in batch.iter() {
+            step();
             let old = stored(key)?;
             let old_value = old.as_ref().map(|old| self.open_value(key, old)).transpose()?;
             // Most remembered answers are written and removed before they get here.
@@ -180,7 +189,7 @@ impl Store for SledStore {
             }
         }
         write(&DIGEST_KEY, stored(&DIGEST_KEY)?.as_deref(), Some(hash.as_bytes()))?;
-        current.commit(sealed, sum)?;
+        current.commit(sealed, sum, step)?;
         writing.sum = sum;
         writing.hash = hash;
         writing.compaction.commit(copied);

@@ -14,12 +14,13 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use dfs_namespace::store::{Batch, Row, Rows, Store, StoreError};
-use dfs_tasks::tolerated;
+use dfs_namespace::store::{Batch, Key, Row, Rows, Store, StoreError, Value, merge};
+use dfs_tasks::inline::blocking;
+use dfs_tasks::{Throttle, tolerated};
 use parking_lot::{Condvar, Mutex, RwLock};
 
 use super::pending::Pending;
-use super::read_cache::ReadCache;
+use super::read_cache::{Generation, ReadCache};
 use super::thread::{Builder, JoinHandle};
 use dfs_consensus::room::Room;
 
@@ -158,9 +159,12 @@ impl<S: Store> Shared<S> {
             if !self.wait_for_room() {
                 return;
             }
-            let start = Instant::now();
-            let done = self.write_oldest().and_then(|rows| Ok((rows, self.compact(rows)?)));
-            let took = start.elapsed();
+            let (start, mut throttle) = (Instant::now(), Throttle::begin());
+            let step = &mut || throttle.step(|time| self.rest(time));
+            let done = self
+                .write_oldest(step)
+                .and_then(|rows| Ok((rows, self.compact(rows, step)?)));
+            let took = start.elapsed().saturating_sub(throttle.rested());
             let rows;
             match done {
                 Ok(done) => (rows, is_compacting) = done,
@@ -182,14 +186,23 @@ impl<S: Store> Shared<S> {
         }
     }
 
+    /// Pauses within a batch, unless the next one is full already.
+    fn rest(&self, time: Duration) {
+        let rests = |work: &mut Work| !work.stop && !work.hurry && self.pending.read().len() <= 2;
+        self.changed.wait_while_for(&mut self.work.lock(), rests, time);
+    }
+
     /// Lets the store below free space that it does not need, after it has taken `rows`. `true`:
     /// there is more to do.
-    fn compact(&self, rows: usize) -> Result<bool, String> {
+    fn compact(&self, rows: usize, step: &mut dyn FnMut()) -> Result<bool, String> {
         for _ in 0..=rows / ROWS_A_STEP {
             let disk = self.room.report();
             self.pending.write().is_disk_low = disk.is_low();
             if !guarded(|| self.below.compact(disk))? {
                 return Ok(false);
+            }
+            if !disk.is_low() {
+                step();
             }
         }
         Ok(true)
@@ -214,16 +227,39 @@ impl<S: Store> Shared<S> {
     }
 
     /// Returns the number of rows.
-    fn write_oldest(&self) -> Result<usize, String> {
+    fn write_oldest(&self, step: &mut dyn FnMut()) -> Result<usize, String> {
         let Some(oldest) = self.pending.write().oldest() else {
             return Ok(0);
         };
         // The batch stays readable until its rows are in the store below.
-        guarded(|| self.below.commit(oldest.to_batch()))?;
+        guarded(|| self.below.commit_in_steps(oldest.to_batch(step), step))?;
         // While the batch is pending, nobody reads these rows from the store below.
-        self.read.forget(oldest.keys());
+        self.read.forget(oldest.keys().inspect(|_| step()));
         self.pending.write().written();
         Ok(oldest.keys().len())
+    }
+
+    /// The first row of the store below in `from..to`. The search goes on to the last key with the
+    /// same tag, to learn how long the gap is.
+    fn first_below(&self, from: &[u8], to: &[u8], generation: Generation) -> Result<Option<Row>, StoreError> {
+        let next_tag = [from.first().map_or(0, |tag| tag.saturating_add(1))];
+        let end = to.max(&next_tag);
+        let first = self.below.scan(from, end, 1)?.pop();
+        self.read
+            .keep_gap(Key::range(from, first.as_ref().map_or(end, |row| &row.0)), generation);
+        Ok(first.filter(|row| row.0[..] < *to))
+    }
+
+    fn scan_below(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Row>, StoreError> {
+        let first = match self.read.gap_end(&Key::new(from)) {
+            Ok(end) if *to <= *end => return Ok(Vec::new()),
+            Ok(end) => return self.below.scan(&end, to, limit),
+            Err(generation) => self.first_below(from, to, generation)?,
+        };
+        match first {
+            Some((key, _)) if limit > 1 => self.below.scan(&key, to, limit),
+            first => Ok(Vec::from_iter(first)),
+        }
     }
 
     fn check(work: &Work) -> Result<(), StoreError> {
@@ -270,17 +306,23 @@ fn guarded<T>(call: impl FnOnce() -> Result<T, StoreError>) -> Result<T, String>
 
 impl<S: Store> Rows for WriteBack<S> {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        if let Some(row) = self.shared.pending.read().get(key) {
+        Ok(self.value(key)?.map(Value::into_bytes))
+    }
+
+    fn value(&self, key: &[u8]) -> Result<Option<Value>, StoreError> {
+        let key = Key::new(key);
+        if let Some(row) = self.shared.pending.read().get(&key) {
             return Ok(row.clone());
         }
         // A batch is removed only after the store below has its rows, so no row is missed in
         // between.
-        match self.shared.read.get(key) {
+        match self.shared.read.get(&key) {
             Ok(row) => Ok(row),
             Err(generation) => {
-                let row = self.shared.below.get(key)?;
-                self.shared.read.keep(key, row.as_deref(), generation);
-                Ok(row)
+                let row = self.shared.first_below(&key, &[&key[..], &[0]].concat(), generation)?;
+                Ok(row
+                    .map(|row| Value::from(row.1))
+                    .inspect(|row| self.shared.read.keep(key, row, generation)))
             }
         }
     }
@@ -289,15 +331,18 @@ impl<S: Store> Rows for WriteBack<S> {
         let pending = self.shared.pending.read().range(from, to, limit);
         // Pending deletions may remove any number of the rows below, or none: most of their rows
         // never got there. So this reads more only while rows are missing.
-        let (mut below, mut from, mut page_rows) = (Vec::new(), from.to_vec(), limit);
+        let (mut below, mut from, mut page_rows) = (Vec::new(), Key::new(from), limit);
+        let is_pending = |key: &[u8]| pending.binary_search_by(|row| row.0[..].cmp(key)).is_ok();
         while below.len() < limit {
-            let page = self.shared.below.scan(&from, to, page_rows)?;
-            let next = page.get(page_rows - 1).map(|(key, _)| [key, &[0][..]].concat());
-            below.extend(page.into_iter().filter(|(key, _)| !pending.contains_key(key)));
+            let page = self.shared.scan_below(&from, to, page_rows)?;
+            let next = page
+                .get(page_rows - 1)
+                .map(|(key, _)| Key::new(&[key, &[0][..]].concat()));
+            below.extend(page.into_iter().filter(|(key, _)| !is_pending(key)));
             let Some(next) = next else { break };
             (from, page_rows) = (next, page_rows.saturating_mul(2));
         }
-        Ok(dfs_namespace::store::merge(below, pending.iter().collect(), limit))
+        Ok(merge(below, pending.iter().map(|(key, value)| (key, value)), limit))
     }
 }
 
@@ -306,17 +351,25 @@ impl<S: Store> Store for WriteBack<S> {
         if batch.is_empty() {
             return Ok(());
         }
-        let fullness = self.shared.pending.read().fullness();
-        if fullness > 100 {
+        if self.shared.pending.read().fullness() > 100 {
             self.shared.wait_until(100)?;
-        } else if fullness > PACED_ABOVE {
-            self.shared.pace(batch.len());
         }
-        let is_new = self.shared.pending.write().append(batch);
+        let is_missing = |key: &Key| self.shared.read.gap_end(key).is_ok();
+        let is_new = self.shared.pending.write().append(batch, is_missing);
         let work = self.shared.work.lock();
         Shared::<S>::check(&work)?;
         if is_new {
             self.shared.changed.notify_all();
+        }
+        Ok(())
+    }
+
+    fn pace(&self, next: &Batch) -> Result<(), StoreError> {
+        let fullness = self.shared.pending.read().fullness();
+        if fullness > 100 {
+            blocking(|| self.shared.wait_until(100))?;
+        } else if fullness > PACED_ABOVE {
+            blocking(|| self.shared.pace(next.len()));
         }
         Ok(())
     }
@@ -399,6 +452,42 @@ mod tests {
             store.drain().unwrap();
             prop_assert_eq!(store.below().scan(&[], &[255], 100).unwrap(), oracle.scan(&[], &[255], 100).unwrap());
         }
+    }
+
+    proptest! {
+        /// Few reads, so that gaps are known in part.
+        #[test]
+        fn gaps_hide_no_row(steps in proptest::collection::vec((0_u8..12, 0_u8..16, 0_u8..17, 1_usize..4), 0..120)) {
+            let (store, oracle) = (store(MemoryStore::default()), MemoryStore::default());
+            for (kind, at, to, limit) in steps {
+                let [key, end] = [at, to].map(|number| [number / 8, number]);
+                match kind {
+                    0 => store.drain().unwrap(),
+                    1..=3 => prop_assert_eq!(store.get(&key).unwrap(), oracle.get(&key).unwrap()),
+                    4 | 5 => prop_assert_eq!(store.scan(&key, &end, limit).unwrap(), oracle.scan(&key, &end, limit).unwrap()),
+                    _ => {
+                        let mut batch = Batch::default();
+                        batch.set(Key::new(&key), (kind < 8).then(|| vec![to].into()));
+                        store.commit(batch.clone()).unwrap();
+                        oracle.commit(batch).unwrap();
+                    }
+                }
+            }
+            store.drain().unwrap();
+            prop_assert_eq!(store.below().scan(&[], &[255], 100).unwrap(), oracle.scan(&[], &[255], 100).unwrap());
+        }
+    }
+
+    #[test]
+    fn one_search_below_serves_a_whole_gap() {
+        let (store, mut last) = (store(Watched::default()), Batch::default());
+        last.put([1, 200], vec![]);
+        store.below().commit(last).unwrap();
+        for number in 0..200 {
+            assert_eq!(store.get(&[1, number]).unwrap(), None);
+            assert_eq!(store.scan(&[1, number], &[1, number + 1], 8).unwrap(), []);
+        }
+        assert_eq!(*store.below().scanned.lock(), 1);
     }
 
     #[test]

@@ -14,6 +14,10 @@ pub(super) type Write<'a> = (&'a [u8], Option<&'a [u8]>);
 pub(super) struct Writes(Vec<u8>);
 
 impl Writes {
+    pub(super) fn with_capacity(bytes: usize) -> Self {
+        Self(Vec::with_capacity(bytes))
+    }
+
     pub(super) fn push(&mut self, key: &[u8], value: Option<&[u8]>) {
         self.0.extend_from_slice(&(key.len() as u32).to_le_bytes());
         self.0.extend_from_slice(key);

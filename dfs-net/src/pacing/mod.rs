@@ -18,9 +18,9 @@ use std::time::{Duration, Instant};
 use dfs_common::config::Pacing;
 use dfs_common::{NodeName, Role, SessionId};
 use dfs_metrics::Count;
+use dfs_tasks::thread_time;
 use lru::LruCache;
 use parking_lot::Mutex;
-use rustix::time::{ClockId, clock_gettime};
 use tokio::sync::Semaphore;
 
 use load::Gauge;
@@ -137,8 +137,4 @@ impl Queues {
                 .with_rule(|rule, now| rule.charge(now, (self.peer, class), cost));
         }
     }
-}
-
-fn thread_time() -> Duration {
-    Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
 }

@@ -42,3 +42,24 @@ mod inline {
 fn tolerated<T>(work: impl FnOnce() -> T) -> std::thread::Result<T> {
     Ok(work())
 }
+
+/// `dfs_tasks::Throttle` without a clock: it rests at its first step.
+struct Throttle {
+    has_rested: bool,
+}
+
+impl Throttle {
+    const fn begin() -> Self {
+        Self { has_rested: false }
+    }
+
+    fn step(&mut self, rest: impl FnOnce(std::time::Duration)) {
+        if !std::mem::replace(&mut self.has_rested, true) {
+            rest(self.rested());
+        }
+    }
+
+    fn rested(&self) -> std::time::Duration {
+        std::time::Duration::from_millis(self.has_rested.into())
+    }
+}

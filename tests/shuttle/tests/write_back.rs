@@ -78,7 +78,9 @@ impl Rows for Below {
     }
 
     fn scan(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Row>, StoreError> {
-        self.rows.lock().unwrap().scan(from, to, limit)
+        let rows = self.rows.lock().unwrap().scan(from, to, limit);
+        thread::yield_now();
+        rows
     }
 }
 

@@ -8,8 +8,7 @@
 //! `cargo xtask long changes [--rate N] [--reads N]`, as root, on an idle machine.
 #![expect(clippy::print_stdout, reason = "a tool that measures")]
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -133,32 +132,29 @@ async fn read(dfs: FileSystem, files: Vec<InodeId>, options: Options, began: Ins
 /// What the leader has done since its start.
 struct Usage {
     time: Duration,
-    threads: BTreeMap<PathBuf, Duration>,
+    applying: Duration,
+    pauses: u64,
     reads: usize,
 }
 
 impl Usage {
     fn of(leader: &Process) -> Result<Self> {
-        let directory = format!("/proc/{}", leader.pid);
-        let threads = std::fs::read_dir(format!("{directory}/task"))?.flatten();
+        let metrics = leader.scrape()?;
         Ok(Self {
-            time: processor_time(&directory)?,
-            threads: threads
-                .filter_map(|it| Some((it.path(), processor_time(it.path()).ok()?)))
-                .collect(),
-            reads: leader.scrape()?.count("dfs_metadata_request", "read")?,
+            time: processor_time(format!("/proc/{}", leader.pid))?,
+            applying: Duration::from_secs_f64(metrics.value("dfs_metadata_apply_cpu_seconds_total")?.parse()?),
+            pauses: metrics.value("dfs_pacing_pauses_total")?.parse()?,
+            reads: metrics.count("dfs_metadata_request", "read")?,
         })
     }
 
     fn print_since(&self, before: &Self, changes: u32) {
-        let threads = self.threads.iter();
-        let threads =
-            threads.map(|(id, time)| time.saturating_sub(before.threads.get(id).copied().unwrap_or_default()));
         println!(
-            "leader: {:.1?} of processor time for each change with its reads, {:.1?} in the busiest thread; {} read requests",
+            "leader: {:.1?} of processor time for each change with its reads, {:.1?} of it in serial apply; {} read requests, {} pauses",
             self.time.saturating_sub(before.time) / changes,
-            threads.max().unwrap_or_default() / changes,
-            self.reads - before.reads
+            self.applying.saturating_sub(before.applying) / changes,
+            self.reads - before.reads,
+            self.pauses - before.pauses
         );
     }
 }

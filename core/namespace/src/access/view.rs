@@ -84,10 +84,12 @@ impl<R: Rows + ?Sized> View for StoredView<'_, R> {
     }
 
     fn granted(&self, row: &InodeRow, user: &User) -> OpResult<(Permissions, Reason)> {
-        Ok(match governing(self.rows, row)? {
-            Some((_, list)) => list.decide(user),
-            None => (Permissions::ALL, Reason::NoList),
-        })
+        let Some(guard) = row.guard else {
+            return Ok((Permissions::ALL, Reason::NoList));
+        };
+        let key = keys::access(guard);
+        let list = self.rows.value(&key)?.ok_or_else(|| list_is_gone(guard))?;
+        Ok(store::decode_often::<AccessList>(&key, &list)?.decide(user))
     }
 
     fn trash(&self, id: TrashId) -> OpResult<Option<TrashRow>> {
@@ -102,6 +104,9 @@ pub(crate) fn governing<R: Rows + ?Sized>(
 ) -> Result<Option<(InodeId, AccessList)>, StoreError> {
     let Some(guard) = row.guard else { return Ok(None) };
     let list: Option<AccessList> = store::get_often(rows, &keys::access(guard))?;
-    list.map(|list| Some((guard, list)))
-        .ok_or_else(|| StoreError::Broken(format!("the access list of inode {guard} is gone")))
+    list.map(|list| Some((guard, list))).ok_or_else(|| list_is_gone(guard))
+}
+
+fn list_is_gone(guard: InodeId) -> StoreError {
+    StoreError::Broken(format!("the access list of inode {guard} is gone"))
 }

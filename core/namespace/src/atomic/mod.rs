@@ -87,7 +87,7 @@ pub(crate) fn apply<S: Rows + ?Sized>(
     let mut volumes = BTreeSet::new();
     for (key, before, _) in rows.changed(b'i')? {
         if let Some((inode, before)) = keys::inode_of(&key).zip(before) {
-            volumes.insert(store::decode::<InodeRow>(&key, &before)?.volume);
+            volumes.insert(store::decode_often::<InodeRow>(&key, &before)?.volume);
             changed.insert(inode);
         }
     }

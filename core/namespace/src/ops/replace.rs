@@ -33,7 +33,9 @@ pub(crate) fn replace<S: Rows + ?Sized>(
         (row.uid, row.gid, row.mode) = (before.uid, before.gid, before.mode);
         (row.policy, row.guard, row.crtime) = (before.policy, before.guard, before.crtime);
         trash::keep_access_list(tx, &mut row, (old, inode))?;
-        trash::copy_xattrs(tx, old, inode)?;
+        if before.xattr_bytes > 0 {
+            trash::copy_xattrs(tx, old, inode)?;
+        }
         row.xattr_bytes = before.xattr_bytes;
         xattr::delete(tx, inode, &mut row, CAPABILITY)?;
         xattr::revoke_grants(tx, inode, &mut row)?;

@@ -63,12 +63,12 @@ impl<S: Store> State<S> {
         let mut batch = applier.rows.into_batch();
         counters.audit_segment = audit.store_into(&mut batch);
         if counters != before {
-            batch.put(keys::COUNTERS.to_vec(), store::encode(&counters)?);
+            batch.put(keys::COUNTERS, store::encode(&counters)?);
         }
         if let Some(table) = &changed_routing {
             super::routing_rows::change(&self.store, &mut batch, &routing, table)?;
         }
-        batch.put(keys::POSITION.to_vec(), position.to_vec());
+        batch.put(keys::POSITION, position.to_vec());
         self.commit(batch, (counters, audit.records()), changed_routing, changed_snapshots)?;
         *parents = known_parents;
         Ok(outcomes)
@@ -81,6 +81,7 @@ impl<S: Store> State<S> {
         routing: Option<Arc<RoutingTable>>,
         snapshots: Option<Arc<Catalog>>,
     ) -> Result<(), StoreError> {
+        self.store.pace(&batch)?;
         let mut cache = self.cache.write();
         if let Some(shadow) = &mut cache.shadow {
             shadow.before(&self.store, &batch)?;

@@ -23,7 +23,7 @@ impl<S: Store> Applier<'_, S> {
     }
 
     pub(super) fn set_audit_days(&mut self, days: u32) -> Result<Outcome, StoreError> {
-        self.rows.put(keys::AUDIT_DAYS.to_vec(), store::encode(&days)?);
+        self.rows.put(keys::AUDIT_DAYS, store::encode(&days)?);
         Ok(Outcome::Administered(Ok(())))
     }
 }
@@ -120,8 +120,11 @@ impl<S: Store> State<S> {
     pub(super) fn audit_segment_of(&self, record: u64) -> Result<u64, StoreError> {
         let (mut low, _) = self.audit_segments_at(0, 1)?;
         let mut high = self.cache.read().counters.audit_segment;
+        // Feeds read near the end, so the search begins there.
+        let mut back = 0_u64;
         while low < high {
-            let middle = high - (high - low) / 2;
+            let middle = high - back.min((high - low) / 2);
+            back = back.saturating_mul(4).max(1);
             let (_, segments) = self.audit_segments_at(middle, 1)?;
             let start = segments
                 .first()

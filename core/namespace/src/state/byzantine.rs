@@ -47,14 +47,14 @@ impl<S: Store> Applier<'_, S> {
             return Ok(Outcome::Administered(Err(ErrorCode::Exists.into())));
         }
         all.insert(ban.server, ban.clone());
-        self.rows.put(keys::BANS.to_vec(), store::encode(&all)?);
+        self.rows.put(keys::BANS, store::encode(&all)?);
         Ok(Outcome::Administered(Ok(())))
     }
 
     pub(super) fn convert(&mut self) -> Result<Outcome, StoreError> {
         let count = Conversions::read(&self.rows)?.count + 1;
         self.rows.put(
-            keys::CONVERSIONS.to_vec(),
+            keys::CONVERSIONS,
             store::encode(&Conversions { count, is_frozen: true })?,
         );
         self.is_frozen = true;

@@ -180,7 +180,7 @@ impl<S: Store> Applier<'_, S> {
         condition: Condition<'_>,
         time: Timestamp,
     ) -> Result<ChangeResult, StoreError> {
-        let Some(mut session) = store::get::<SessionRow, _>(&self.rows, &keys::session(request.session))? else {
+        let Some(mut session) = store::get_often::<SessionRow, _>(&self.rows, &keys::session(request.session))? else {
             return Ok(ChangeResult::Answered(Err(
                 Refusal::SessionExpired(request.session).into()
             )));

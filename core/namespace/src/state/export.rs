@@ -18,6 +18,9 @@ use super::shadow::{SHADOW_MAX_BYTES, Shadow};
 use super::trail::Audit;
 use crate::store::{Batch, Row, Store, StoreError, keys};
 
+/// Commits and readers wait while so many rows are read, which may have 4 KiB each.
+const EXPORTED_TOGETHER: usize = 128;
+
 /// Receives one exported row: key and value.
 pub type Sink<'a, E> = dyn FnMut(&[u8], &[u8]) -> Result<(), E> + 'a;
 
@@ -64,8 +67,8 @@ impl<S: Store> Export<'_, S> {
             key.push(0);
             key
         });
-        let rows = self.state.store.scan(&from, &keys::END, PAGE_ROWS)?;
-        self.finished = rows.len() < PAGE_ROWS;
+        let rows = self.state.store.scan(&from, &keys::END, EXPORTED_TOGETHER)?;
+        self.finished = rows.len() < EXPORTED_TOGETHER;
         let end = match rows.last() {
             Some((key, _)) if !self.finished => key.clone(),
             _ => keys::END.to_vec(),
@@ -164,7 +167,7 @@ impl<S: Store> State<S> {
             }
         }
         self.store.commit(batch)?;
-        last.put(keys::POSITION.to_vec(), position.to_vec());
+        last.put(keys::POSITION, position.to_vec());
         self.store.commit(last)?;
         *cache = load(&self.store, self.cluster)?;
         *audit = Audit::load(&self.store, &cache.counters)?;

@@ -29,8 +29,8 @@ impl<S: Store> Applier<'_, S> {
     pub(super) fn change_keys(&mut self, command: &KeyCommand) -> Result<Outcome, StoreError> {
         match command {
             KeyCommand::Record(_) => {}
-            KeyCommand::SetTokenKey(key) => self.rows.put(keys::TOKEN_KEY.to_vec(), store::encode(key)?),
-            KeyCommand::Committed(mark) => self.rows.put(keys::KEY_LOG.to_vec(), store::encode(mark)?),
+            KeyCommand::SetTokenKey(key) => self.rows.put(keys::TOKEN_KEY, store::encode(key)?),
+            KeyCommand::Committed(mark) => self.rows.put(keys::KEY_LOG, store::encode(mark)?),
             KeyCommand::Issued { volume, version } => {
                 let known = kek_range(&self.rows, *volume)?;
                 let floor = known.floor.max(KekVersion::FILES_KEY);
@@ -40,7 +40,7 @@ impl<S: Store> Applier<'_, S> {
             }
             KeyCommand::Announce => {
                 let next = revision(&self.rows)?.next();
-                self.rows.put(keys::KEY_REVISION.to_vec(), store::encode(&next)?);
+                self.rows.put(keys::KEY_REVISION, store::encode(&next)?);
             }
             KeyCommand::SetFloor { volume, floor } => {
                 let floor = kek_floor(&self.rows, *volume)?.max(*floor);

@@ -134,7 +134,7 @@ impl<S: Store> Applier<'_, S> {
         {
             return self.administered(Err(OpError::from(Invalid::Rate)));
         }
-        self.rows.put(keys::RATES.to_vec(), store::encode(&limits)?);
+        self.rows.put(keys::RATES, store::encode(&limits)?);
         self.administered(Ok(()))
     }
 }

@@ -100,7 +100,7 @@ pub(super) fn apply<S: Store>(
                 rows.put(keys::health_event(event.number), store::encode(&event)?);
             }
         }
-        HealthCommand::Gateways(names) => rows.put(keys::GATEWAYS.to_vec(), store::encode(names)?),
+        HealthCommand::Gateways(names) => rows.put(keys::GATEWAYS, store::encode(names)?),
         HealthCommand::Mute { code, seconds } => {
             row.muted.retain(|_, until| *until > now);
             row.muted.remove(code);
@@ -111,7 +111,7 @@ pub(super) fn apply<S: Store>(
             }
         }
     }
-    rows.put(keys::HEALTH.to_vec(), store::encode(&row)?);
+    rows.put(keys::HEALTH, store::encode(&row)?);
     Ok(())
 }
 

@@ -44,14 +44,14 @@ impl<S: Store> Applier<'_, S> {
         }
         if place.issue > before {
             revoked.insert(name, place.issue);
-            self.rows.put(keys::REVOKED.to_vec(), store::encode(&revoked)?);
+            self.rows.put(keys::REVOKED, store::encode(&revoked)?);
         }
         let mut all = moved(&self.rows)?;
         let has_moved = all.insert(server, place.address) != Some(place.address) || place.issue > before;
         if has_moved && self.routing.locations.contains_key(&name) {
             self.next_routing().locations.remove(&name);
         }
-        self.rows.put(keys::KEY_SERVERS.to_vec(), store::encode(&all)?);
+        self.rows.put(keys::KEY_SERVERS, store::encode(&all)?);
         // That is how servers and mounts notice the change.
         raise_epoch(&mut self.counters);
         Ok(Outcome::Administered(Ok(())))

@@ -158,10 +158,10 @@ fn first_rows(cluster: ClusterId) -> Result<Batch, StoreError> {
     };
     let mut batch = Batch::default();
     batch.put(keys::inode(InodeId::ROOT), root.encode()?);
-    batch.put(keys::COUNTERS.to_vec(), store::encode(&counters)?);
+    batch.put(keys::COUNTERS, store::encode(&counters)?);
     routing_rows::write(&mut batch, &Changes::default(), &RoutingTable::default())?;
     batch.put(keys::audit_segment(0), Head::default().to_bytes());
-    batch.put(keys::FORMAT.to_vec(), store::encode(&format)?);
+    batch.put(keys::FORMAT, store::encode(&format)?);
     Ok(batch)
 }
 

@@ -43,7 +43,7 @@ pub(super) fn remember<S: Rows + ?Sized>(
     }
     rows.put(place, store::encode(&id)?);
     rows.put(keys::outcome(id), store::encode(&(asker, outcome))?);
-    rows.put(keys::REQUESTS.to_vec(), store::encode(&(count + 1))?);
+    rows.put(keys::REQUESTS, store::encode(&(count + 1))?);
     Ok(())
 }
 

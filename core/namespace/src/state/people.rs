@@ -85,7 +85,7 @@ pub(super) fn user<R: Rows + ?Sized>(rows: &R, id: UserId) -> Result<Option<User
     if id == UserId::ANONYMOUS {
         return Ok(Some(User::anonymous()));
     }
-    store::get(rows, &keys::user(id))
+    store::get_often(rows, &keys::user(id))
 }
 
 /// Like [`find_user`], where the built-in user may be meant too.

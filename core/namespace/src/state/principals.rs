@@ -180,7 +180,7 @@ impl<S: Store> Applier<'_, S> {
         if roster.roles.len() + roster.groups.len() > ROSTER_MAX {
             return Err(Refusal::TooMany.into());
         }
-        self.rows.put(keys::ROSTER.to_vec(), store::encode(&roster)?);
+        self.rows.put(keys::ROSTER, store::encode(&roster)?);
         let roles = roster
             .roles
             .into_iter()
@@ -194,7 +194,7 @@ impl<S: Store> Applier<'_, S> {
             gids: groups.map(|group| group.gid).collect(),
         };
         if store::get::<SuspendedRow, _>(&self.rows, &keys::SUSPENDED)?.unwrap_or_default() != suspended {
-            self.rows.put(keys::SUSPENDED.to_vec(), store::encode(&suspended)?);
+            self.rows.put(keys::SUSPENDED, store::encode(&suspended)?);
             self.counters.capabilities_are_stale = true;
             self.counters.access_changes += 1;
         }

@@ -72,7 +72,7 @@ impl<S: Store> Applier<'_, S> {
         }
         let mut revoked = super::revoked::read(&self.rows)?;
         revoked.extend(recovery.lost_nodes.iter().map(|&node| (NodeName::from(node), issue)));
-        self.rows.put(keys::REVOKED.to_vec(), store::encode(&revoked)?);
+        self.rows.put(keys::REVOKED, store::encode(&revoked)?);
         self.audit.push(&Record {
             detail: recovery.detail.as_str().into(),
             ..Record::new(recovery.time, Actor::Group, SessionId::SYSTEM, "recover")
@@ -91,10 +91,8 @@ impl<S: Store> Applier<'_, S> {
         counters.next_volume.0 += VOLUMES_LEAP;
         self.snapshots.to_mut().skip(&mut self.rows, SNAPSHOTS_LEAP)?;
         let revision = store::get(&self.rows, &keys::KEY_REVISION)?.map_or(0, |it: KeyRevision| it.0);
-        self.rows.put(
-            keys::KEY_REVISION.to_vec(),
-            store::encode(&KeyRevision(revision + LEAP))?,
-        );
+        self.rows
+            .put(keys::KEY_REVISION, store::encode(&KeyRevision(revision + LEAP))?);
         // The new log has positions of its own, like that after a conversion.
         let mut era = Conversions::read(&self.rows)?;
         era.count += 1;

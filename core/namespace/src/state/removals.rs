@@ -180,7 +180,7 @@ impl<S: Store> Applier<'_, S> {
             all.remove(oldest);
         }
         all.push(removal);
-        self.rows.put(keys::REMOVALS.to_vec(), store::encode(&all)?);
+        self.rows.put(keys::REMOVALS, store::encode(&all)?);
         Ok(())
     }
 

@@ -29,7 +29,7 @@ impl<S: Store> Applier<'_, S> {
         if revoked.len() > REVOKED_MAX {
             return Ok(Outcome::Administered(Err(TooMany.into())));
         }
-        self.rows.put(keys::REVOKED.to_vec(), store::encode(&revoked)?);
+        self.rows.put(keys::REVOKED, store::encode(&revoked)?);
         // That is how servers notice the change.
         raise_epoch(&mut self.counters);
         Ok(Outcome::Revoked(self.counters.next_session))

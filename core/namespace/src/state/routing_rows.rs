@@ -116,7 +116,7 @@ pub(super) fn change<R: Rows + ?Sized>(
     if rows.get(&keys::ROUTING_HEAD)?.is_some() {
         return write(batch, &Changes::between(old, new), new);
     }
-    batch.delete(keys::WHOLE_ROUTING.to_vec());
+    batch.delete(keys::WHOLE_ROUTING);
     write(batch, &Changes::between(&RoutingTable::default(), new), new)
 }
 
@@ -155,6 +155,6 @@ pub(super) fn write(batch: &mut Batch, changes: &Changes, table: &RoutingTable) 
         write_floor: table.write_floor,
         timing: table.timing,
     };
-    batch.put(keys::ROUTING_HEAD.to_vec(), store::encode(&head)?);
+    batch.put(keys::ROUTING_HEAD, store::encode(&head)?);
     Ok(())
 }

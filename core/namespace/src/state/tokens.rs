@@ -208,10 +208,7 @@ pub(super) fn record<S: Rows + ?Sized>(
     rows.put(keys::token(id), store::encode(token)?);
     counters.tokens += 1;
     if !signer.is_empty() && rows.get(&keys::SIGNER)?.is_none() {
-        rows.put(
-            keys::SIGNER.to_vec(),
-            store::encode(&SignerRow { key: signer.to_vec() })?,
-        );
+        rows.put(keys::SIGNER, store::encode(&SignerRow { key: signer.to_vec() })?);
     }
     Ok(())
 }

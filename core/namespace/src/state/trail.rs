@@ -223,7 +223,7 @@ fn change_row<S: Rows + ?Sized>(
 ) -> Result<(), StoreError> {
     let mut row: AuditRow = store::get(rows, &keys::AUDIT)?.unwrap_or_default();
     change(&mut row);
-    rows.put(keys::AUDIT.to_vec(), store::encode(&row)?);
+    rows.put(keys::AUDIT, store::encode(&row)?);
     Ok(())
 }
 

@@ -11,7 +11,7 @@ use crate::store::{self, Store, StoreError, keys};
 impl<S: Store> Applier<'_, S> {
     pub(super) fn finalize(&mut self, protocol: u32) -> Result<Outcome, StoreError> {
         if store::get::<u32, _>(&self.rows, &keys::PROTOCOL)? < Some(protocol) {
-            self.rows.put(keys::PROTOCOL.to_vec(), store::encode(&protocol)?);
+            self.rows.put(keys::PROTOCOL, store::encode(&protocol)?);
         }
         Ok(Outcome::Administered(Ok(())))
     }

@@ -38,7 +38,7 @@ pub(super) fn user_of<R: Rows + ?Sized>(
     if counters.next_user.0 == FIRST_USER || session == SessionId::SYSTEM {
         return Ok(None);
     }
-    let row: Option<SessionRow> = store::get(rows, &keys::session(session))?;
+    let row: Option<SessionRow> = store::get_often(rows, &keys::session(session))?;
     actor(rows, &row.ok_or(Refusal::SessionExpired(session))?)
 }
 
@@ -93,7 +93,7 @@ pub(super) fn add<S: Rows + ?Sized>(
     rows.put(keys::user(id), store::encode(user)?);
     rows.put(name_key(hasher, &user.name), store::encode(&id)?);
     if rows.get(&keys::SECRET)?.is_none() {
-        rows.put(keys::SECRET.to_vec(), store::encode(&SecretRow { secret, since: now })?);
+        rows.put(keys::SECRET, store::encode(&SecretRow { secret, since: now })?);
     }
     raise_epoch(counters);
     Ok(id)
@@ -125,7 +125,7 @@ pub(super) fn renew_capabilities<S: Rows + ?Sized>(
     let row: Option<SecretRow> = store::get(rows, &keys::SECRET)?;
     if let Some(row) = row.filter(|row| is_old(row, now) || counters.capabilities_are_stale) {
         counters.capabilities_are_stale = false;
-        rows.put(keys::SECRET.to_vec(), store::encode(&SecretRow { since: now, ..row })?);
+        rows.put(keys::SECRET, store::encode(&SecretRow { since: now, ..row })?);
         raise_epoch(counters);
         drop_expired(rows, counters, now)?;
     }

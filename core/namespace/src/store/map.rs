@@ -1,19 +1,17 @@
 //! The traits of a store: an ordered map of rows with atomic batches.
 
-use std::any::Any;
-use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, btree_map};
 use std::sync::Arc;
 
 use dfs_common::cause::with_sources;
 use dfs_common::wire::meta::DiskRoom;
 use dfs_common::{ClusterId, Error, ErrorCode};
-use rustc_hash::FxHashMap;
+
+use super::key::Key;
+use super::value::Value;
 
 /// A row: its key and its value.
 pub type Row = (Vec<u8>, Vec<u8>);
-
-pub type DecodedRows = RefCell<FxHashMap<Vec<u8>, Box<dyn Any + Send>>>;
 
 /// Why the store failed. After any of these errors but [`StoreError::SnapshotTooSlow`], stop using
 /// the store and rebuild it.
@@ -73,9 +71,9 @@ pub trait Rows {
     /// Rows with `from <= key < to` in order of keys, at most `limit`. Nothing if `to <= from`.
     fn scan(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Row>, StoreError>;
 
-    /// Where readers may keep what they have decoded. A row leaves it when it changes.
-    fn decoded(&self) -> Option<&DecodedRows> {
-        None
+    /// Like [`Self::get`]. A row that is in memory is not copied.
+    fn value(&self, key: &[u8]) -> Result<Option<Value>, StoreError> {
+        Ok(self.get(key)?.map(Value::from))
     }
 }
 
@@ -83,6 +81,17 @@ pub trait Rows {
 pub trait Store: Rows + Send + Sync + 'static {
     /// Commits the whole batch or nothing.
     fn commit(&self, batch: Batch) -> Result<(), StoreError>;
+
+    /// The same, with a call of `step` between small pieces of the work.
+    fn commit_in_steps(&self, batch: Batch, _step: &mut dyn FnMut()) -> Result<(), StoreError> {
+        self.commit(batch)
+    }
+
+    /// Slows down a caller that commits faster than the store can write. It must hold no lock that
+    /// readers need.
+    fn pace(&self, _next: &Batch) -> Result<(), StoreError> {
+        Ok(())
+    }
 
     /// Removes every row. This is not atomic: a crash may leave some of them.
     fn clear(&self) -> Result<(), StoreError>;
@@ -99,6 +108,10 @@ impl Rows for Arc<dyn Store> {
         self.as_ref().get(key)
     }
 
+    fn value(&self, key: &[u8]) -> Result<Option<Value>, StoreError> {
+        self.as_ref().value(key)
+    }
+
     fn scan(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Row>, StoreError> {
         self.as_ref().scan(from, to, limit)
     }
@@ -108,6 +121,10 @@ impl Rows for Arc<dyn Store> {
 impl Store for Arc<dyn Store> {
     fn commit(&self, batch: Batch) -> Result<(), StoreError> {
         self.as_ref().commit(batch)
+    }
+
+    fn pace(&self, next: &Batch) -> Result<(), StoreError> {
+        self.as_ref().pace(next)
     }
 
     fn clear(&self) -> Result<(), StoreError> {
@@ -122,34 +139,36 @@ impl Store for Arc<dyn Store> {
 /// Rows to write (`Some`) and to delete (`None`) together.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
-    rows: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
+    rows: BTreeMap<Key, Option<Value>>,
     /// Bytes of keys and values, including those that later ones replaced.
     bytes: usize,
 }
 
 impl Batch {
-    pub fn put(&mut self, key: Vec<u8>, value: Vec<u8>) {
-        self.bytes += key.len() + value.len();
-        self.rows.insert(key, Some(value));
+    pub fn put(&mut self, key: impl AsRef<[u8]>, value: Vec<u8>) {
+        self.set(Key::new(key.as_ref()), Some(value.into()));
     }
 
-    pub fn delete(&mut self, key: Vec<u8>) {
-        self.bytes += key.len();
-        self.rows.insert(key, None);
+    pub fn delete(&mut self, key: impl AsRef<[u8]>) {
+        self.set(Key::new(key.as_ref()), None);
+    }
+
+    pub fn set(&mut self, key: Key, value: Option<Value>) {
+        self.bytes += key.len() + value.as_deref().map_or(0, <[u8]>::len);
+        self.rows.insert(key, value);
     }
 
     /// What this batch contains for a key: nothing, a deletion or a value.
-    pub fn get(&self, key: &[u8]) -> Option<Option<&[u8]>> {
-        self.rows.get(key).map(Option::as_deref)
-    }
-
-    /// The row to write or to delete under a key.
-    pub fn row(&self, key: &[u8]) -> Option<&Option<Vec<u8>>> {
+    pub fn get(&self, key: &Key) -> Option<&Option<Value>> {
         self.rows.get(key)
     }
 
     /// Adds a later batch, whose rows replace earlier ones.
     pub fn append(&mut self, later: Self) {
+        if self.is_empty() {
+            *self = later;
+            return;
+        }
         self.bytes += later.bytes;
         // `BTreeMap::append` would visit all rows that are already here.
         self.rows.extend(later.rows);
@@ -170,24 +189,14 @@ impl Batch {
 
     /// The rows in order of keys.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
-        self.rows.iter().map(|(key, value)| (key.as_slice(), value.as_deref()))
+        self.rows.iter().map(|(key, value)| (&key[..], value.as_deref()))
     }
 
-    pub fn range(&self, from: &[u8], to: &[u8]) -> impl Iterator<Item = (&Vec<u8>, &Option<Vec<u8>>)> {
-        let empty = to <= from;
-        self.rows
-            .range::<[u8], _>((
-                std::ops::Bound::Included(from),
-                if empty {
-                    std::ops::Bound::Included(from)
-                } else {
-                    std::ops::Bound::Excluded(to)
-                },
-            ))
-            .filter(move |_| !empty)
+    pub fn range(&self, from: &[u8], to: &[u8]) -> btree_map::Range<'_, Key, Option<Value>> {
+        self.rows.range(Key::range(from, to))
     }
 
-    pub fn into_rows(self) -> BTreeMap<Vec<u8>, Option<Vec<u8>>> {
+    pub fn into_rows(self) -> BTreeMap<Key, Option<Value>> {
         self.rows
     }
 }

@@ -36,8 +36,8 @@ impl Store for MemoryStore {
         let mut rows = self.rows.write();
         for (key, value) in batch.into_rows() {
             match value {
-                Some(value) => rows.insert(key, value),
-                None => rows.remove(&key),
+                Some(value) => rows.insert(key.to_vec(), value.into_bytes()),
+                None => rows.remove(&*key),
             };
         }
         Ok(())

@@ -6,15 +6,19 @@
 //! either all rows of a batch are there or none, and no batch is there without the ones before it.
 //! [`keys`] defines the keys of all rows.
 
+mod key;
 pub mod keys;
 mod map;
 mod memory;
 mod overlay;
 mod typed;
+mod value;
 
-pub use map::{Batch, DecodedRows, Row, Rows, Store, StoreError};
+pub use key::Key;
+pub use map::{Batch, Row, Rows, Store, StoreError};
 pub use memory::MemoryStore;
 pub(crate) use overlay::Parents;
 pub use overlay::{Overlay, merge};
-pub(crate) use typed::get_often;
 pub use typed::{decode, encode, for_each_row, get};
+pub(crate) use typed::{decode_often, encode_kept, get_often};
+pub use value::Value;

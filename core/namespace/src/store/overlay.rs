@@ -8,13 +8,15 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use dfs_common::InodeId;
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxBuildHasher, FxHashMap};
 
+use super::key::Key;
 use super::keys;
-use super::map::{Batch, DecodedRows, Row, Rows, StoreError};
+use super::map::{Batch, Row, Rows, StoreError};
+use super::value::Value;
 
 /// A key, and its value before and after a command.
-pub(crate) type RowChange = (Vec<u8>, Option<Vec<u8>>, Option<Vec<u8>>);
+pub(crate) type RowChange = (Key, Option<Value>, Option<Value>);
 
 /// The parents of directories, cached from batch to batch. It agrees with the kept rows, and has no
 /// directory that the present command has changed.
@@ -23,7 +25,8 @@ pub(crate) type Parents = FxHashMap<InodeId, InodeId>;
 /// A full cache of parents takes 9 MB, and is emptied.
 const PARENTS_MAX: usize = 1 << 18;
 
-/// Bounds of the rows of the base that an overlay remembers.
+/// Bounds of the rows that an overlay remembers.
+const READ_ROWS_MIN: usize = 56;
 const READ_ROWS_MAX: usize = 1_024;
 const READ_ROW_MAX_BYTES: usize = 1 << 10;
 
@@ -36,10 +39,9 @@ const STEPS_MAX: usize = 8_192;
 #[derive(Debug)]
 pub struct Overlay<'a, S: Rows + ?Sized> {
     base: &'a S,
-    /// What the base has, and lacks. A change reads its session, its user and the directories
-    /// above it many times, and so does the next one.
-    read: RefCell<FxHashMap<Vec<u8>, Option<Vec<u8>>>>,
-    decoded: DecodedRows,
+    /// Rows that were read lately, as they are now. A change reads its session, its user and the
+    /// directories above it many times, and so does the next one.
+    read: RefCell<FxHashMap<Key, Option<Value>>>,
     kept: Batch,
     current: Batch,
     parents: Parents,
@@ -57,44 +59,30 @@ impl<'a, S: Rows + ?Sized> Overlay<'a, S> {
             parents,
             steps: 0,
             base,
-            read: RefCell::default(),
-            decoded: DecodedRows::default(),
+            read: RefCell::new(FxHashMap::with_capacity_and_hasher(READ_ROWS_MIN, FxBuildHasher)),
             kept: Batch::default(),
             current: Batch::default(),
         }
     }
 
-    pub fn put(&mut self, key: Vec<u8>, value: Vec<u8>) {
-        self.changes(&key);
-        self.current.put(key, value);
+    pub fn put(&mut self, key: impl AsRef<[u8]>, value: Vec<u8>) {
+        self.set(key.as_ref(), Some(value.into()));
     }
 
-    pub fn delete(&mut self, key: Vec<u8>) {
-        self.changes(&key);
-        self.current.delete(key);
+    pub fn delete(&mut self, key: impl AsRef<[u8]>) {
+        self.set(key.as_ref(), None);
     }
 
-    fn get_from_base(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        let mut read = self.read.borrow_mut();
-        if let Some(row) = read.get(key) {
-            return Ok(row.clone());
-        }
-        let found = self.base.get(key)?;
-        if found.as_ref().is_none_or(|row| row.len() <= READ_ROW_MAX_BYTES) {
-            if read.len() >= READ_ROWS_MAX {
-                read.clear();
-            }
-            read.insert(key.to_vec(), found.clone());
-        }
-        Ok(found)
-    }
-
-    fn changes(&mut self, key: &[u8]) {
+    pub(crate) fn set(&mut self, key: &[u8], value: Option<Value>) {
         self.steps += 1;
-        self.decoded.get_mut().remove(key);
         if let Some(inode) = keys::inode_of(key) {
             self.parents.remove(&inode);
         }
+        let key = Key::new(key);
+        if let Some(read) = self.read.get_mut().get_mut(&key) {
+            read.clone_from(&value);
+        }
+        self.current.set(key, value);
     }
 
     pub(crate) const fn begin_command(&mut self) {
@@ -125,7 +113,7 @@ impl<'a, S: Rows + ?Sized> Overlay<'a, S> {
         if self.parents.len() >= PARENTS_MAX {
             self.parents.clear();
         }
-        if self.current.get(&keys::inode(directory)).is_none() {
+        if self.current.get(&Key::new(&keys::inode_array(directory))).is_none() {
             self.parents.insert(directory, parent);
         }
         Ok(parent)
@@ -143,41 +131,37 @@ impl<'a, S: Rows + ?Sized> Overlay<'a, S> {
         let changed = self
             .current
             .range(&from, &to)
-            .map(|(key, after)| Ok((key.clone(), self.before(key)?, after.clone())));
+            .map(|(key, after)| Ok((key.clone(), self.value_before(key)?, after.clone())));
         changed.collect()
     }
 
     /// Like [`Self::changed`], without reading anything.
-    pub(crate) fn changed_keys(&self, kind: u8) -> impl Iterator<Item = &Vec<u8>> {
-        self.current
-            .range(&[kind], &[kind + 1])
-            .map(|(key, _)| key)
-            .collect::<Vec<_>>()
-            .into_iter()
+    pub(crate) fn changed_keys(&self, kind: u8) -> impl Iterator<Item = &Key> {
+        self.current.range(&[kind], &[kind + 1]).map(|(key, _)| key)
     }
 
     /// The value of a row before the present command.
     pub(crate) fn before(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+        Ok(self.value_before(&Key::new(key))?.map(Value::into_bytes))
+    }
+
+    fn value_before(&self, key: &Key) -> Result<Option<Value>, StoreError> {
         match self.kept.get(key) {
-            Some(pending) => Ok(pending.map(<[u8]>::to_vec)),
-            None => self.get_from_base(key),
+            Some(pending) => Ok(pending.clone()),
+            None => self.base.value(key),
         }
     }
 
     /// Keeps the rows of the present command, because it succeeded.
     pub fn keep(&mut self) {
-        for (key, value) in std::mem::take(&mut self.current).into_rows() {
-            match value {
-                Some(value) => self.kept.put(key, value),
-                None => self.kept.delete(key),
-            }
-        }
+        self.kept.append(std::mem::take(&mut self.current));
     }
 
     /// Discards the rows of the present command, because it failed.
     pub fn discard(&mut self) {
-        self.decoded.get_mut().clear();
-        self.current = Batch::default();
+        for key in std::mem::take(&mut self.current).into_rows().keys() {
+            self.read.get_mut().remove(key);
+        }
     }
 
     /// All kept rows, ready to commit.
@@ -187,19 +171,31 @@ impl<'a, S: Rows + ?Sized> Overlay<'a, S> {
 }
 
 impl<S: Rows + ?Sized> Rows for Overlay<'_, S> {
-    fn decoded(&self) -> Option<&DecodedRows> {
-        Some(&self.decoded)
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+        Ok(self.value(key)?.map(Value::into_bytes))
     }
 
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        match self.current.get(key).or_else(|| self.kept.get(key)) {
-            Some(pending) => Ok(pending.map(<[u8]>::to_vec)),
-            None => self.get_from_base(key),
+    fn value(&self, key: &[u8]) -> Result<Option<Value>, StoreError> {
+        let (key, mut read) = (Key::new(key), self.read.borrow_mut());
+        if let Some(row) = read.get(&key) {
+            return Ok(row.clone());
         }
+        let found = match self.current.get(&key) {
+            Some(pending) => pending.clone(),
+            None => self.value_before(&key)?,
+        };
+        if found.as_ref().is_none_or(|row| row.len() <= READ_ROW_MAX_BYTES) {
+            if read.len() >= READ_ROWS_MAX {
+                read.clear();
+            }
+            read.insert(key, found.clone());
+        }
+        Ok(found)
     }
 
     fn scan(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Row>, StoreError> {
-        let pending: BTreeMap<_, _> = self.kept.range(from, to).chain(self.current.range(from, to)).collect();
+        let mut pending = BTreeMap::new();
+        pending.extend(self.kept.range(from, to).chain(self.current.range(from, to)));
         // Reads enough rows of the base that `limit` are left even if every pending deletion
         // removes one.
         let deleted = pending.values().filter(|value| value.is_none()).count();
@@ -208,19 +204,24 @@ impl<S: Rows + ?Sized> Rows for Overlay<'_, S> {
     }
 }
 
-/// Applies `pending` to `base`, and returns the first `limit` rows.
-pub fn merge(base: Vec<Row>, pending: BTreeMap<&Vec<u8>, &Option<Vec<u8>>>, limit: usize) -> Vec<Row> {
-    if pending.is_empty() {
-        return base;
-    }
-    let mut rows: BTreeMap<Vec<u8>, Vec<u8>> = base.into_iter().collect();
+/// Applies `pending` to `base`, and returns the first `limit` rows. Both are in order of keys.
+pub fn merge<'p>(
+    base: Vec<Row>,
+    pending: impl IntoIterator<Item = (&'p Key, &'p Option<Value>)>,
+    limit: usize,
+) -> Vec<Row> {
+    let (mut rows, mut base) = (Vec::with_capacity(base.len()), base.into_iter().peekable());
     for (key, value) in pending {
-        match value {
-            Some(value) => rows.insert(key.clone(), value.clone()),
-            None => rows.remove(key),
-        };
+        rows.extend(std::iter::from_fn(|| base.next_if(|row| row.0[..] < key[..])));
+        if rows.len() >= limit {
+            break;
+        }
+        base.next_if(|row| row.0[..] == key[..]);
+        rows.extend(value.as_ref().map(|value| (key.to_vec(), value.to_vec())));
     }
-    rows.into_iter().take(limit).collect()
+    rows.extend(base);
+    rows.truncate(limit);
+    rows
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::map::{Row, Rows, StoreError};
+use super::value::Value;
 
 pub fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, StoreError> {
     codec::encode(value).map_err(StoreError::Encode)
@@ -18,31 +19,46 @@ pub fn decode<T: DeserializeOwned>(key: &[u8], value: &[u8]) -> Result<T, StoreE
 }
 
 pub fn get<T: DeserializeOwned, R: Rows + ?Sized>(rows: &R, key: &[u8]) -> Result<Option<T>, StoreError> {
-    rows.get(key)?.map(|value| decode(key, &value)).transpose()
+    rows.value(key)?.map(|value| decode(key, &value)).transpose()
 }
 
-/// Like [`get`], for a row that one command reads many times.
+/// Like [`encode`], for a row that will be read soon.
+pub(crate) fn encode_kept<T>(row: &T) -> Result<Value, StoreError>
+where
+    T: Serialize + DeserializeOwned + PartialEq + Clone + Send + Sync + 'static,
+{
+    let value = Value::from(encode(row)?);
+    // A server that has restarted has only the bytes, and must act like the others.
+    debug_assert!(
+        decode(&[], &value).is_ok_and(|read: T| read == *row),
+        "a row's bytes lack something"
+    );
+    value.keep(Box::new(row.clone()));
+    Ok(value)
+}
+
+/// Like [`decode`], but only once while the row is in memory.
+pub(crate) fn decode_often<'v, T>(key: &[u8], value: &'v Value) -> Result<&'v T, StoreError>
+where
+    T: DeserializeOwned + Send + Sync + 'static,
+{
+    if let Some(row) = value.decoded() {
+        return Ok(row);
+    }
+    value.keep(Box::new(decode::<T>(key, value)?));
+    value
+        .decoded()
+        .ok_or_else(|| StoreError::Broken("a row is read as two types".into()))
+}
+
+/// Like [`get`], for a row that is read many times.
 pub(crate) fn get_often<T, R>(rows: &R, key: &[u8]) -> Result<Option<T>, StoreError>
 where
-    T: DeserializeOwned + Clone + Send + 'static,
+    T: DeserializeOwned + Clone + Send + Sync + 'static,
     R: Rows + ?Sized,
 {
-    const DECODED_MAX: usize = 1_024;
-    let Some(decoded) = rows.decoded() else {
-        return get(rows, key);
-    };
-    if let Some(known) = decoded.borrow().get(key).and_then(|known| known.downcast_ref::<T>()) {
-        return Ok(Some(known.clone()));
-    }
-    let found: Option<T> = get(rows, key)?;
-    if let Some(row) = &found {
-        let mut decoded = decoded.borrow_mut();
-        if decoded.len() >= DECODED_MAX {
-            decoded.clear();
-        }
-        decoded.insert(key.to_vec(), Box::new(row.clone()));
-    }
-    Ok(found)
+    let Some(value) = rows.value(key)? else { return Ok(None) };
+    Ok(Some(decode_often::<T>(key, &value)?.clone()))
 }
 
 /// Calls `each` for every row of a range, reading `page` rows at a time.

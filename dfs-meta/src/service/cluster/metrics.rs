@@ -11,6 +11,7 @@ use dfs_consensus::ConsensusStatus;
 use dfs_metrics::{Reading, Readings};
 
 use super::status::is_in_touch;
+use crate::service::observed::APPLY_TIME;
 use crate::service::shared::Shared;
 
 /// A server with more entries to apply is still catching up.
@@ -50,6 +51,7 @@ pub(crate) fn read(shared: &Shared, readings: &mut Readings) {
     // In Byzantine mode every server runs the service. Only the primary exports the cluster's
     // figures.
     let leads = leadership.is_self && leadership.leader == Some(shared.me);
+    readings.set(Reading::ApplySeconds, APPLY_TIME.lock().as_secs_f64());
     readings.set(Reading::Leads, f64::from(u8::from(leads)));
     readings.set(
         Reading::BannedServers,

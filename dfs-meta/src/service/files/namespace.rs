@@ -55,13 +55,8 @@ async fn make(shared: &Arc<Shared>, mut change: ChangeRequest, time: Duration) -
         return Err(refused);
     }
     if let NamespaceOp::Atomic(atomic) = &change.op {
-        return Box::pin(super::transactions::commit(
-            shared,
-            &change,
-            atomic,
-            Instant::now() + time,
-        ))
-        .await;
+        let commit = super::transactions::commit(shared, &change, atomic, Instant::now() + time);
+        return Box::pin(commit).await;
     }
     if let NamespaceOp::SetAccess {
         access: SetAccess::Own(list),

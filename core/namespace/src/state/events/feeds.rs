@@ -53,14 +53,12 @@ impl<S: Store> Applier<'_, S> {
     pub(in crate::state) fn change_feed(&mut self, change: &FeedChange) -> Result<Outcome, StoreError> {
         if let FeedChange::RecordWrites(records_writes) = *change {
             let since = super::settings(&self.rows)?.map_or(self.audit.records(), |settings| settings.since);
-            self.rows.put(
-                keys::EVENTS.to_vec(),
-                store::encode(&EventSettings { since, records_writes })?,
-            );
+            self.rows
+                .put(keys::EVENTS, store::encode(&EventSettings { since, records_writes })?);
         }
         let mut feeds: FeedsRow = store::get(&self.rows, &keys::FEEDS)?.unwrap_or_default();
         let changed = change_row(&mut feeds, change, self.audit.records());
-        self.rows.put(keys::FEEDS.to_vec(), store::encode(&feeds)?);
+        self.rows.put(keys::FEEDS, store::encode(&feeds)?);
         Ok(Outcome::Administered(changed.map_err(Into::into)))
     }
 }

@@ -22,7 +22,7 @@ impl<S: Store> Applier<'_, S> {
                 since: self.audit.records(),
                 records_writes: true,
             };
-            self.rows.put(keys::EVENTS.to_vec(), store::encode(&settings)?);
+            self.rows.put(keys::EVENTS, store::encode(&settings)?);
         }
         Ok(Outcome::Administered(Ok(())))
     }
@@ -31,10 +31,8 @@ impl<S: Store> Applier<'_, S> {
     pub(in crate::state) fn restart_events(&mut self) -> Result<(), StoreError> {
         if let Some(settings) = super::settings(&self.rows)? {
             let since = self.audit.records();
-            self.rows.put(
-                keys::EVENTS.to_vec(),
-                store::encode(&EventSettings { since, ..settings })?,
-            );
+            self.rows
+                .put(keys::EVENTS, store::encode(&EventSettings { since, ..settings })?);
         }
         Ok(())
     }

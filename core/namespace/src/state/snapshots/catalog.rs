@@ -94,7 +94,7 @@ impl Catalog {
     ) -> Result<(), StoreError> {
         self.head.last = self.head.last.max(id);
         self.head.revision += 1;
-        rows.put(keys::SNAPSHOT_HEAD.to_vec(), store::encode(&self.head)?);
+        rows.put(keys::SNAPSHOT_HEAD, store::encode(&self.head)?);
         Ok(())
     }
 

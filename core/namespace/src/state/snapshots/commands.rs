@@ -210,7 +210,7 @@ impl<S: Store> Applier<'_, S> {
             }
         }
         self.rows
-            .put(keys::PROTECTION.to_vec(), store::encode(&self.snapshots.protection)?);
+            .put(keys::PROTECTION, store::encode(&self.snapshots.protection)?);
         Ok(())
     }
 

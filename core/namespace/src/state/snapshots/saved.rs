@@ -48,7 +48,7 @@ impl<S: Store> Applier<'_, S> {
         let next_inode = self.snapshots.next_inode();
         if next_inode > InodeId(0) {
             let changed = SAVED_KINDS.into_iter().flat_map(|kind| self.rows.changed_keys(kind));
-            let old: Vec<Vec<u8>> = changed.filter(|key| inode_in(key) < next_inode).cloned().collect();
+            let old: Vec<_> = changed.filter(|key| inode_in(key) < next_inode).cloned().collect();
             old.iter().try_for_each(|key| self.save(key))?;
         }
         self.rows.keep();
