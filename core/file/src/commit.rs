@@ -33,18 +33,6 @@ impl FileCore {
         }
     }
 
-    /// If all of a small file is still dirty, makes the next commit of an fsync mark it as growing.
-    /// That commit has no length, so it need not wait for the data. Returns whether it is due.
-    pub fn prepare_early_growth(&mut self, now_ms: u64) -> bool {
-        let is_new = !self.synced_before && self.pending.is_none() && self.stable_length() == 0;
-        let is_due = is_new && self.has_clean_end() && (1..=GROWTH_BYTES).contains(&self.length());
-        if is_due {
-            self.synced_before = true;
-            self.note_pending(now_ms);
-        }
-        is_due
-    }
-
     /// The commit that only says that the file has stopped growing, if there is nothing else to
     /// commit. Its number is 0, which no pending commit has.
     pub(crate) fn final_commit(&self, reason: CommitReason) -> Option<(WriteCommit, u64)> {
@@ -100,12 +88,6 @@ impl FileCore {
             && self.pending.is_none_or(|pending| !pending.times)
             && (self.attributes.volume == VolumeId::DEFAULT
                 || self.length() <= self.attributes.length_bytes.saturating_add(GROWTH_BYTES))
-    }
-
-    /// Whether the file is growing, and an fsync has covered everything that was written to it.
-    pub fn is_promised(&self, hold: Option<Hold>) -> bool {
-        let promised = self.growing.map_or(0, |growing| growing.promised);
-        self.may_promise(hold) && self.dirty.is_empty() && self.pending.is_none_or(|pending| pending.number <= promised)
     }
 
     /// Whether this commit of a held file may begin a growth, in the eyes of the group.

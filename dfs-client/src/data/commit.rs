@@ -13,12 +13,11 @@ use dfs_file::attempt::CommitAttempt;
 use dfs_file::dirty::FLUSH_AGE_MS;
 use dfs_file::pending::{CommitReason, PendingChanges};
 use dfs_net::BoxFuture;
-use futures_util::FutureExt;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::waiting::timeout;
-use crate::meta::{Buffers, Pace, SYSTEM};
+use crate::meta::{Buffers, SYSTEM};
 use crate::mount::Mount;
 use crate::mount::state::FileState;
 
@@ -41,17 +40,6 @@ impl Mount {
 
     /// The same for close(2), which also announces a finished write.
     pub(crate) async fn flush_at_close(self: &Arc<Self>, file: &Arc<FileState>, deadline: Instant) -> Result<()> {
-        if self.is_promised(file) {
-            let (mount, file) = (Arc::clone(self), Arc::clone(file));
-            let mut flush = Box::pin(async move { mount.flush_for(&file, CommitReason::Close, deadline).await });
-            // The first poll queues the commit before what the program does next. If the commit
-            // fails later, it stays pending, and `finish` repeats it.
-            if let Some(outcome) = flush.as_mut().now_or_never() {
-                return outcome;
-            }
-            dfs_tasks::spawn(flush);
-            return Ok(());
-        }
         self.flush_for(file, CommitReason::Close, deadline).await?;
         if file.inner.lock().unannounced() == PendingChanges::Writes {
             let (mount, file) = (Arc::clone(self), Arc::clone(file));
@@ -61,12 +49,6 @@ impl Mount {
             }
         }
         Ok(())
-    }
-
-    /// Whether the group would find all of the file by itself, so that a close need not wait for it.
-    fn is_promised(&self, file: &FileState) -> bool {
-        let hold = self.session.may_grow(file.inode);
-        file.inner.lock().is_promised(hold)
     }
 
     /// Tells the group of a finished write that an earlier commit has covered. No data depends on
@@ -125,11 +107,6 @@ impl Mount {
         what: &str,
         deadline: Instant,
     ) -> Result<tokio::sync::MutexGuard<'a, ()>> {
-        if let Ok(turn) = file.commit_turn.try_lock() {
-            return Ok(turn);
-        }
-        // The commit of a close may be waiting for the next batch.
-        self.session.hurry_reports();
         timeout(deadline, file.commit_turn.lock(), || {
             format!("{what} of inode {}: an earlier commit has not finished", file.inode)
         })
@@ -205,11 +182,6 @@ impl Mount {
         };
         let holds = self.session.may_grow(file.inode).filter(|_| room.is_some());
         file.committed_ms.store(self.now_ms(), Ordering::Relaxed);
-        let pace = if reason == CommitReason::Close && self.is_promised(file) {
-            Pace::NextBatch
-        } else {
-            Pace::AtOnce
-        };
         let sent = CommitAttempt::begin(&mut file.inner.lock(), reason, holds);
         let mtime = set.as_ref().and_then(|(_, set)| set.mtime);
         let Some((caller, op)) = sent.op(file.inode, set, SYSTEM) else {
@@ -218,7 +190,7 @@ impl Mount {
         let began_ms = self.now_ms();
         let within = sent.within();
         let outcome = if sent.is_awaited() {
-            self.session.change_and_report(pace, within, caller, op, deadline).await
+            self.session.change_and_report(within, caller, op, deadline).await
         } else {
             self.session.change_within(within, caller, op, deadline).await
         };
@@ -247,8 +219,6 @@ impl Mount {
     /// After the last close, in a task of its own: commits what is pending, then drops the file's
     /// state.
     pub(crate) async fn finish(self: &Arc<Self>, file: &Arc<FileState>) {
-        // Unlike `turn`, this lets the commit of the close wait for its batch.
-        drop(tokio::time::timeout(ANNOUNCE_PATIENCE, file.commit_turn.lock()).await);
         if let Err(error) = self.flush_for(file, CommitReason::Close, self.deadline()).await {
             tracing::warn!(
                 inode = file.inode.0,

@@ -125,13 +125,6 @@ impl Mount {
         }
     }
 
-    /// Whether [`Mount::draw_growth`] is likely to succeed.
-    pub(super) fn has_ample_room(&self, file: &FileState) -> bool {
-        let of = (file.volume, file.inner.lock().owner());
-        let allowance = self.allowances.0.lock().get(&of).cloned();
-        file.volume == VolumeId::DEFAULT || allowance.is_some_and(|it| it.state.lock().is_ample == Some(true))
-    }
-
     /// Draws what a volume counts in advance for a growing file, if this commit makes it one.
     /// `None`: the file must not grow unreported, because its volume is nearly full.
     pub(super) async fn draw_growth<'a>(

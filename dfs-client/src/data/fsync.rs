@@ -52,19 +52,18 @@ impl Mount {
         deadline: Instant,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
+            // If metadata must be informed too, that happens while the disks sync. Otherwise the
+            // write carries the sync flag.
             let grows = self.session.may_grow(file.inode);
-            if grows.is_some() && self.has_ample_room(file) && file.inner.lock().prepare_early_growth(self.now_ms()) {
-                let (marked, sent) = tokio::join!(
-                    self.inform_group(file, Report::Commit, grows, deadline),
-                    self.send_dirty(file, Durability::Now, deadline)
-                );
-                self.forget_foreseen();
-                sent.and(marked)?;
-            } else {
-                // If metadata must be informed too, that happens while the disks sync. Otherwise the
-                // write carries the sync flag.
-                let durability = self.durability_for(file, what, grows);
-                self.send_dirty(file, durability, deadline).await?;
+            let durability = self.durability_for(file, what, grows);
+            let (target, last) = self.send_all(file, durability);
+            match last {
+                // The usual small append is sent from here, without a task of its own.
+                Some((index, slab)) => self.dispatch(file, index, slab, durability).await,
+                None => self.kick(file, FLUSH_AGE_MS),
+            }
+            if !planted::is(Bug::ArrivalUnwaited) {
+                self.arrived(file, target, deadline).await?;
             }
             // Checked only now, because the group does not find data that arrives after a hold was
             // taken away.
@@ -119,25 +118,6 @@ impl Mount {
             }
             Ok(())
         })
-    }
-
-    /// Sends everything that is dirty, and waits until the chains have it.
-    async fn send_dirty(
-        self: &Arc<Self>,
-        file: &Arc<FileState>,
-        durability: Durability,
-        deadline: Instant,
-    ) -> Result<()> {
-        let (target, last) = self.send_all(file, durability);
-        match last {
-            // The usual small append is sent from here, without a task of its own.
-            Some((index, slab)) => self.dispatch(file, index, slab, durability).await,
-            None => self.kick(file, FLUSH_AGE_MS),
-        }
-        if !planted::is(Bug::ArrivalUnwaited) {
-            self.arrived(file, target, deadline).await?;
-        }
-        Ok(())
     }
 
     /// Whether the writes of an fsync may carry the sync flag. `grows` is this mount's hold of the

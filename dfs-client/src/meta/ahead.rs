@@ -68,14 +68,6 @@ pub(super) enum End {
     Trouble,
 }
 
-/// When the changes that a caller waits for are sent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Pace {
-    AtOnce,
-    /// Later changes may join them.
-    NextBatch,
-}
-
 /// What this mount knows because of its holds.
 #[allow(
     clippy::large_enum_variant,
@@ -411,32 +403,18 @@ impl Ahead {
         })
     }
 
-    /// Sends the queued changes without waiting for more. Returns the last one.
-    pub(super) fn hurry(&self) -> Stamp {
+    /// Waits until the group has answered every change that was made locally before this call.
+    pub(super) async fn wait_reported(&self, deadline: Instant) -> Result<()> {
         let target = {
             let mut inner = self.inner.lock();
             inner.wanted = inner.queued;
             inner.queued
         };
-        if *self.reported.borrow() < target {
-            self.urgent.notify_one();
-        }
-        target
-    }
-
-    /// Waits until the group has answered every change that was made locally before this call.
-    pub(super) async fn wait_reported(&self, deadline: Instant) -> Result<()> {
-        self.wait_reported_at(Pace::AtOnce, deadline).await
-    }
-
-    pub(super) async fn wait_reported_at(&self, pace: Pace, deadline: Instant) -> Result<()> {
-        let target = match pace {
-            Pace::AtOnce => self.hurry(),
-            Pace::NextBatch => self.inner.lock().queued,
-        };
         if *self.reported.borrow() >= target {
             return Ok(());
         }
+
+        self.urgent.notify_one();
         let mut reported = self.reported.subscribe();
         match tokio::time::timeout_at(deadline, reported.wait_for(|reported| *reported >= target)).await {
             Ok(Ok(_)) => Ok(()),

@@ -25,7 +25,6 @@ mod sequence;
 mod session;
 mod writing;
 
-pub(crate) use ahead::Pace;
 pub(crate) use buffers::Buffers;
 pub(crate) use name_cache::NameCache;
 

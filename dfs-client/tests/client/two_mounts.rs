@@ -110,31 +110,6 @@ async fn a_truncation_that_another_mount_has_finished_is_not_repeated() {
     assert_eq!(writer.read(appending, 0, 100).await.unwrap(), b"one 2"[..]);
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_new_file_is_whole_after_one_fsync_whether_or_not_its_close_is_reported() {
-    for (lives_ms, reported) in [(0, None), (200, Some(6))] {
-        let cluster = Cluster::start(1, Servers::NEW, false);
-        let ((writer, wire), (reader, _)) = (mount(&cluster, 1).await, mount(&cluster, 2).await);
-        let log = name("log");
-        let made = writer.create(ROOT, InodeId::ROOT, &log, 0o644, IfExists::Fail);
-        let (file, handle) = made.await.unwrap();
-        writer.write(handle, 0, Bytes::from_static(b"record")).await.unwrap();
-        writer.fsync(handle, SyncScope::All).await.unwrap();
-        writer.flush(handle).await.unwrap();
-        writer.release(handle).unwrap();
-        tokio::time::sleep(Duration::from_millis(lives_ms)).await;
-        wire.kill().await;
-        assert_eq!(cluster.reported_length(file.inode), reported);
-
-        let mode = OpenMode {
-            read: true,
-            ..OpenMode::default()
-        };
-        let (_, handle, _) = reader.open(file.inode, mode).await.unwrap();
-        assert_eq!(reader.read(handle, 0, 100).await.unwrap(), b"record"[..]);
-    }
-}
-
 /// The kernel numbers the owner of a `flock` by the address of its open file, and uses that address
 /// again before the mount has heard of the release.
 #[tokio::test(start_paused = true)]

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use super::{LOCKS_RECALLED, SYSTEM, Session, Turn};
 use crate::leader::{Answer, unexpected};
-use crate::meta::ahead::{DepartureGuard, End, Pace, Terms};
+use crate::meta::ahead::{DepartureGuard, End, Terms};
 use crate::meta::describe::describe;
 use crate::meta::reason::Reason;
 
@@ -103,7 +103,6 @@ impl Session {
     /// of a hold is an error of this call, and not a loss that a later fsync reports.
     pub(crate) async fn change_and_report(
         &self,
-        pace: Pace,
         within: Option<Hold>,
         caller: Caller,
         op: NamespaceOp,
@@ -114,13 +113,8 @@ impl Session {
         let change = self
             .change_on(Terms { within, hold_lost }, caller, op, deadline)
             .await?;
-        self.ahead.wait_reported_at(pace, deadline).await?;
+        self.ahead.wait_reported(deadline).await?;
         refusal.get().cloned().map_or(Ok(change), Err)
-    }
-
-    /// Sends the changes that were made locally, without waiting for more.
-    pub(crate) fn hurry_reports(&self) {
-        self.ahead.hurry();
     }
 
     fn change_on(
