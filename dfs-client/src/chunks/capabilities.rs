@@ -45,10 +45,16 @@ impl Chunks {
         else {
             return Ok(None);
         };
-        if let Some(bundle) = self.wallet.lock().find(self.session.id(), need) {
+        if let Some(bundle) = self.cached_bundle(need) {
             return Ok(Some(bundle));
         }
         Box::pin(self.new_bundle(request, ask)).await.map(Some)
+    }
+
+    fn cached_bundle(&self, need: Need) -> Option<Arc<Bundle>> {
+        let mut wallet = self.wallet.lock();
+        wallet.drop_before(self.session.take_capability_recall());
+        wallet.find(self.session.id(), need)
     }
 
     async fn new_bundle(&self, request: &StorageRequest, ask: &Ask<'_>) -> Result<Arc<Bundle>> {

@@ -1,7 +1,7 @@
 //! The capabilities that a user's client has got, and the nodes that know them. Pure.
 //!
-//! A node may have forgotten one, or know of a newer epoch. It then refuses the request, and the
-//! client presents a new capability.
+//! A node may have forgotten one, or hear of a new epoch before the client does. It then refuses
+//! the request, and the client presents a new capability.
 
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -99,6 +99,15 @@ impl Wallet {
         bundles.find(|bundle| bundle.all.iter().any(fits)).cloned()
     }
 
+    /// Carries out a recall. The epoch is not remembered: in Byzantine mode it is the word of one
+    /// server, and a false one would make all later capabilities look old.
+    pub(super) fn drop_before(&mut self, epoch: AccessEpoch) {
+        if self.epoch < epoch {
+            self.files.clear();
+            self.reserved.clear();
+        }
+    }
+
     pub(super) fn add(&mut self, all: Vec<Capability>) -> Arc<Bundle> {
         let bundle = Arc::new(Bundle {
             all,
@@ -139,6 +148,22 @@ mod tests {
             snapshot: None,
             epoch: AccessEpoch(epoch),
             tag: [0; 16],
+        }
+    }
+
+    #[test]
+    fn a_recall_drops_only_older_capabilities_and_does_not_affect_later_ones() {
+        let mut wallet = Wallet::new();
+        let needs = [5, 19].map(|number| Need::Write(DataId::numbered(number), CutEpoch::NONE));
+        for (epoch, is_kept) in [(3, false), (u64::MAX, false), (2, true), (0, true)] {
+            wallet.add(vec![capability(5, 0, 2)]);
+            wallet.add(vec![capability(10, 9, 2)]);
+            wallet.drop_before(AccessEpoch(epoch));
+            assert_eq!(
+                needs.map(|need| wallet.find(SESSION, need).is_some()),
+                [is_kept; 2],
+                "{epoch}"
+            );
         }
     }
 

@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use dfs_common::planted::{self, Bug};
 use dfs_common::snapshot::may_list_snapshots;
-use dfs_common::wire::lease::{RecallQuestion, Recalls};
+use dfs_common::wire::lease::{LeaseRun, RecallQuestion, Recalls};
 use dfs_common::wire::namespace::{Attributes, ListedName, NamespaceAnswer, NamespaceOp, NamespaceRead};
-use dfs_common::{ErrorCode, InodeId, Place, Result, SessionId, ValidName};
-use dfs_lease::{ChangeOutcome, NamespaceCache, RunHeard, Stamp};
+use dfs_common::{AccessEpoch, ErrorCode, InodeId, Place, Result, SessionId, ValidName};
+use dfs_lease::{ChangeOutcome, NamespaceCache, RunHeard, Stamp, announced_epoch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -231,7 +231,8 @@ impl Session {
             holds,
         };
         let deadline = Instant::now() + RECALL_WAIT + RECALL_DEADLINE;
-        let (recalls, renewal) = self.leader.recalls(question, RECALL_WAIT, deadline).await?;
+        let (mut recalls, renewal) = self.leader.recalls(question, RECALL_WAIT, deadline).await?;
+        self.extract_capability_recall(run, &mut recalls);
         if let Some(above) = self.leases.above.get() {
             above.recalled(&recalls.inodes);
         }
@@ -288,6 +289,24 @@ impl Session {
             tokio::join!(self.all_forgotten_by_kernel(), self.report_all_opens(), reported);
         }
         Ok(())
+    }
+
+    /// Moves announced access epochs out of the recalled inodes. A new run recalls all
+    /// capabilities, because an announcement may have been lost with `own_run`.
+    fn extract_capability_recall(&self, own_run: LeaseRun, recalls: &mut Recalls) {
+        let newest = recalls.inodes.iter().copied().filter_map(announced_epoch).max();
+        recalls.inodes.retain(|&inode| announced_epoch(inode).is_none());
+        let below = if recalls.run > own_run {
+            u64::MAX
+        } else {
+            newest.unwrap_or_default().0
+        };
+        self.leases.capability_recall.fetch_max(below, Ordering::AcqRel);
+    }
+
+    /// Capabilities from before the returned epoch were recalled since the last call.
+    pub(crate) fn take_capability_recall(&self) -> AccessEpoch {
+        AccessEpoch(self.leases.capability_recall.swap(0, Ordering::AcqRel))
     }
 
     /// Each time is when the request was sent whose answer renews those rights.

@@ -46,6 +46,8 @@ pub(crate) struct Leases {
     pub(super) is_away: AtomicBool,
     /// See `Session::recalls`.
     pub(super) recalls: AtomicU64,
+    /// See `Session::take_capability_recall`.
+    pub(super) capability_recall: AtomicU64,
 }
 
 impl Leases {
@@ -62,6 +64,7 @@ impl Leases {
             is_alone: AtomicBool::default(),
             is_away: AtomicBool::default(),
             recalls: AtomicU64::default(),
+            capability_recall: AtomicU64::default(),
         }
     }
 

@@ -13,7 +13,7 @@ use dfs_common::wire::meta::ChangeRequest;
 use dfs_common::wire::namespace::{
     Attributes, FileKind, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead, StatFs,
 };
-use dfs_common::{ErrorCode, Hold, InodeId, Result, SessionId, UserId, ValidName, VolumeId};
+use dfs_common::{AccessEpoch, ErrorCode, Hold, InodeId, Result, SessionId, UserId, ValidName, VolumeId};
 use dfs_lease::{Access, Claim, LeaseTable, ReadMark, ToWrite};
 use dfs_namespace::Obstacle;
 use dfs_namespace::command::{CommandKind, Outcome};
@@ -552,12 +552,24 @@ impl Shared {
 
     /// The mounts of users drop what they have cached, since they may know less from now on.
     pub(crate) fn renew_caches_of_users(&self) -> Result<()> {
+        self.recall_from_users(LeaseTable::renew)
+    }
+
+    /// The mounts of users drop their capabilities from before this epoch.
+    pub(crate) fn recall_capabilities(&self, epoch: AccessEpoch) -> Result<()> {
+        self.recall_from_users(|table, session| table.recall_capabilities(session, epoch))
+    }
+
+    fn recall_from_users(&self, recall: impl Fn(&mut LeaseTable, SessionId)) -> Result<()> {
         let sessions = self.state.sessions()?.into_iter();
         let users: Vec<SessionId> = sessions
             .filter(|info| info.user.is_some())
             .map(|info| info.session)
             .collect();
-        self.leases(|table, _| users.iter().for_each(|&session| table.renew(session)))?;
+        if users.is_empty() {
+            return Ok(());
+        }
+        self.leases(|table, _| users.iter().for_each(|&session| recall(table, session)))?;
         self.caching.wake();
         Ok(())
     }

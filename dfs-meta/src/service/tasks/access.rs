@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dfs_common::Result;
+use dfs_common::{AccessEpoch, Result};
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -27,6 +27,7 @@ struct Announcements {
     /// `None`: another server led, or nothing has been announced yet.
     changes: Option<u64>,
     at: Option<Instant>,
+    epoch: AccessEpoch,
     /// When the sessions were last checked.
     searched: Option<Instant>,
 }
@@ -48,6 +49,11 @@ async fn once(shared: &Shared, announced: &mut Announcements) -> Result<()> {
     }
     if shared.state.has_old_capabilities(shared.clock.command_time())? {
         shared.propose(CommandKind::RenewCapabilities, PROPOSE_DEADLINE).await?;
+    }
+    let (_, _, epoch, _) = shared.state.sessions_version();
+    if announced.epoch != epoch {
+        shared.recall_capabilities(epoch)?;
+        announced.epoch = epoch;
     }
     let is_recent = |at: Option<Instant>| at.is_some_and(|at| at.elapsed() < CACHES_EVERY);
     let changes = shared.state.access_changes();
