@@ -98,6 +98,23 @@ pub(crate) fn apply<S: Rows + ?Sized>(
     Ok(CommitOutcome { effects, changed })
 }
 
+/// What [`apply`] would change if it succeeded, for the usual small commit and at a fraction of the
+/// cost. The caller has the right to change these inodes, and to see the guarded ones. `None`: only
+/// [`apply`] can tell.
+pub(crate) fn predict<S: Rows + ?Sized>(tx: Transaction<'_, '_, S>, atomic: &Atomic) -> Option<BTreeSet<InodeId>> {
+    if !atomic.has_inline_content() || atomic.steps.len() > STEPS_MAX || atomic.guards.len() > GUARDS_MAX {
+        return None;
+    }
+    let mut commit = Commit::new(tx, atomic.root);
+    let changed = commit.predict(&atomic.steps).ok()??;
+    for guard in &atomic.guards {
+        if matches!(guard, Guard::Unchanged(version) if !changed.contains(&version.inode)) {
+            check_guard(&mut commit, guard).ok()?;
+        }
+    }
+    Some(changed)
+}
+
 /// The inode, which no session may hold.
 fn unheld<R: Rows + ?Sized>(rows: &R, inode: InodeId) -> OpResult<Option<InodeRow>> {
     get_inode(rows, SessionId::SYSTEM, inode)
@@ -120,7 +137,10 @@ fn check_guard<S: Rows + ?Sized>(commit: &mut Commit<'_, '_, S>, guard: &Guard) 
     if InodeRow::get(commit.tx.rows, read.subject())?.is_none_or(|row| row.nlink == 0) {
         return Err(failure.into());
     }
-    commit.check(|checker| checker.check_read(&read))?;
+    match guard {
+        Guard::Name { parent, name, .. } => commit.check_lookup((*parent, name))?,
+        Guard::Unchanged(_) => commit.check(|checker| checker.check_read(&read))?,
+    }
     let tx = &commit.tx;
     let row = unheld(tx.rows, read.subject())?.ok_or(ErrorCode::ConditionFailed)?;
     let holds = match guard {

@@ -1,6 +1,6 @@
 //! The steps of a transaction, as operations with their usual checks.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dfs_common::inline::InlineContent;
 use dfs_common::wire::namespace::{NamespaceOp, NamespaceRead, NewMode, RenameMode, WriteCommit, XattrMode};
@@ -34,6 +34,9 @@ pub(super) struct Commit<'t, 's, S: Rows + ?Sized> {
     pub(super) tx: Transaction<'t, 's, S>,
     root: InodeId,
     levels: usize,
+    /// Directories that modes and lists let the user search, and the levels that each check counts.
+    /// New content of a file cannot change that. Every other operation empties the map.
+    searchable: BTreeMap<InodeId, usize>,
     /// The present step is in a directory of unfinished uploads.
     is_in_uploads: bool,
     effects: Vec<Effect>,
@@ -47,6 +50,7 @@ impl<'t, 's, S: Rows + ?Sized> Commit<'t, 's, S> {
             tx,
             root,
             levels: 0,
+            searchable: BTreeMap::new(),
             is_in_uploads: false,
             effects: Vec::new(),
             stale: BTreeSet::new(),
@@ -70,16 +74,35 @@ impl<'t, 's, S: Rows + ?Sized> Commit<'t, 's, S> {
             self.tx.route = checker.route();
             verdict?;
         }
+        self.check_levels()
+    }
+
+    fn check_levels(&self) -> OpResult<()> {
         Ok((self.levels <= LEVELS_MAX).then_some(()).ok_or(Refusal::TooLarge)?)
     }
 
-    fn look_up(&mut self, (parent, name): Place<'_>) -> OpResult<Option<InodeId>> {
+    pub(super) fn check_lookup(&mut self, (parent, name): Place<'_>) -> OpResult<()> {
+        if let Some(levels) = self.searchable.get(&parent) {
+            self.levels += levels;
+            self.tx.route = Route::Ordinary;
+            return self.check_levels();
+        }
+        let before = self.levels;
         self.check(|checker| {
             checker.check_read(&NamespaceRead::Lookup {
                 parent,
                 name: name.clone(),
             })
         })?;
+        // A grant may cover only this name.
+        if self.tx.route == Route::Ordinary {
+            self.searchable.insert(parent, self.levels - before);
+        }
+        Ok(())
+    }
+
+    fn look_up(&mut self, (parent, name): Place<'_>) -> OpResult<Option<InodeId>> {
+        self.check_lookup((parent, name))?;
         unheld(self.tx.rows, parent)?;
         self.tx.directory(parent)?;
         Ok(self.tx.find(parent, name)?.map(|found| found.entry.inode))
@@ -118,6 +141,7 @@ impl<'t, 's, S: Rows + ?Sized> Commit<'t, 's, S> {
     }
 
     fn run_checked(&mut self, op: NamespaceOp) -> OpResult<()> {
+        self.searchable.clear();
         let tx = &mut self.tx;
         let context = conditions::check_caller(&*tx.rows, tx.hasher, tx.context, &op)?;
         let change = ops::apply(
@@ -286,8 +310,8 @@ impl<'t, 's, S: Rows + ?Sized> Commit<'t, 's, S> {
         Ok(Source::File(inode, Box::new(row), from))
     }
 
-    fn put(&mut self, path: &[ValidName], content: &Content, length_bytes: u64, mode: NewMode) -> OpResult<()> {
-        let source = self.source(content)?;
+    /// Checks that a path may get new content.
+    fn destination<'p>(&mut self, path: &'p [ValidName]) -> OpResult<(Place<'p>, PathTarget)> {
         let (to, old) = self.place(path)?;
         match &old {
             Some((_, old)) if old.is_directory() => return Err(ErrorCode::IsDirectory.into()),
@@ -295,22 +319,49 @@ impl<'t, 's, S: Rows + ?Sized> Commit<'t, 's, S> {
             Some((_, old)) if old.nlink > 1 => return Err(Refusal::SeveralNames.into()),
             _ => {}
         }
-        let old = old.as_ref().map(|(inode, row)| (*inode, row));
-        self.check(|checker| checker.may_put(to, old.map(|(inode, _)| inode)))?;
-        let (inode, row, from) = match source {
-            Source::File(inode, row, from) => (inode, *row, from),
+        self.check(|checker| checker.may_put(to, old.as_ref().map(|(inode, _)| *inode)))?;
+        Ok((to, old))
+    }
+
+    /// The inodes that the steps change, if all they do is to put inline content and to set its
+    /// attributes. Takes no step.
+    pub(super) fn predict(&mut self, steps: &[Step]) -> OpResult<Option<BTreeSet<InodeId>>> {
+        let (mut changed, mut last_put) = (BTreeSet::new(), None);
+        for Step { path, action } in steps {
+            match action {
+                Action::Put {
+                    content: Content::Inline(_),
+                    ..
+                } => {
+                    let ((parent, _), old) = self.destination(path)?;
+                    changed.insert(parent);
+                    changed.extend(old.map(|(inode, _)| inode));
+                    last_put = Some(path);
+                }
+                Action::SetXattr { .. } | Action::SetAttributes(_) if last_put == Some(path) => {}
+                Action::MkdirIfMissing { .. } if self.inode(path)?.1.is_directory() => {}
+                _ => return Ok(None),
+            }
+        }
+        Ok(Some(changed))
+    }
+
+    fn put(&mut self, path: &[ValidName], content: &Content, length_bytes: u64, mode: NewMode) -> OpResult<()> {
+        let source = self.source(content)?;
+        let (to, old) = self.destination(path)?;
+        let (tx, old) = (&mut self.tx, old.as_ref().map(|(inode, row)| (*inode, row)));
+        let (inode, commit, change) = match source {
+            Source::File(inode, row, from) => {
+                let commit = written(&row, length_bytes)?;
+                ops::apply(tx, &NamespaceOp::CommitWrite { inode, commit })?;
+                (inode, commit, ops::replace(tx, (inode, from), (to, old), mode)?)
+            }
             Source::Inline(content) => {
-                let place = (to.0, old.map(|(_, row)| row));
-                let (inode, row) = ops::inline::create(&mut self.tx, place, content, length_bytes)?;
-                (inode, row, None)
+                let (inode, row) = ops::inline::create(tx, (to.0, old.map(|(_, row)| row)), content, length_bytes)?;
+                let commit = written(&row, length_bytes)?;
+                (inode, commit, ops::install(tx, (inode, row), (to, old), mode)?)
             }
         };
-        let commit = written(&row, length_bytes)?;
-        let write = NamespaceOp::CommitWrite { inode, commit };
-        if !matches!(content, Content::Inline(_)) {
-            ops::apply(&mut self.tx, &write)?;
-        }
-        let change = ops::replace(&mut self.tx, (inode, from), (to, old), mode)?;
         if old.is_none() {
             self.effects.push((
                 NamespaceOp::Link {
@@ -321,7 +372,7 @@ impl<'t, 's, S: Rows + ?Sized> Commit<'t, 's, S> {
                 change.clone(),
             ));
         }
-        self.effects.push((write, change));
+        self.effects.push((NamespaceOp::CommitWrite { inode, commit }, change));
         Ok(())
     }
 }

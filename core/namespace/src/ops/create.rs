@@ -75,24 +75,22 @@ pub(crate) fn create_unnamed<S: Rows + ?Sized>(
     mode: NewMode,
     key: &NewKey,
 ) -> OpResult<NamespaceChange> {
-    let (inode, row) = new_unnamed(tx, parent, mode, key)?;
+    let (inode, mut row) = new_regular(tx, parent, mode, key)?;
+    row.nlink = 0;
+    tx.counters.inodes -= 1;
+    tx.put_orphan(inode, &row, OrphanCause::NeverNamed)?;
     tx.put_created(inode, &row)
 }
 
-/// The caller stores the row.
-pub(super) fn new_unnamed<S: Rows + ?Sized>(
+/// The caller stores the row, and its name.
+pub(super) fn new_regular<S: Rows + ?Sized>(
     tx: &mut Transaction<'_, '_, S>,
     parent: InodeId,
     mode: NewMode,
     key: &NewKey,
 ) -> OpResult<(InodeId, InodeRow)> {
     let directory = tx.directory(parent)?;
-    let body = NewBody::Regular(key);
-    let (inode, mut row) = new_row(tx, (parent, &directory), mode, body)?;
-    row.nlink = 0;
-    tx.counters.inodes -= 1;
-    tx.put_orphan(inode, &row, OrphanCause::NeverNamed)?;
-    Ok((inode, row))
+    new_row(tx, (parent, &directory), mode, NewBody::Regular(key))
 }
 
 pub(crate) fn mkdir<S: Rows + ?Sized>(

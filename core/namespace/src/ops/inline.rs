@@ -6,7 +6,7 @@ use dfs_common::units::SEAL_SIZE_BYTES;
 use dfs_common::wire::namespace::{NamespaceChange, NewData, NewKey};
 use dfs_common::{ActorId, ErrorCode, InodeId, Level};
 
-use super::create::new_unnamed;
+use super::create::new_regular;
 use crate::obstacle::OpResult;
 use crate::refusal::Refusal;
 use crate::release::has_protocol_37;
@@ -15,7 +15,8 @@ use crate::store::{Rows, keys};
 use crate::transaction::Transaction;
 use crate::volumes;
 
-/// Creates a complete file without a name. It is to replace `old`, or to be new in `parent`.
+/// Makes the row of a complete file, for [`super::install`]. It is to replace `old`, or to be new
+/// in `parent`.
 pub(crate) fn create<S: Rows + ?Sized>(
     tx: &mut Transaction<'_, '_, S>,
     (parent, old): (InodeId, Option<&InodeRow>),
@@ -33,7 +34,7 @@ pub(crate) fn create<S: Rows + ?Sized>(
         data: NewData::OfSession(content.data.number),
         wrapped: content.key.clone(),
     };
-    let (inode, mut row) = new_unnamed(tx, parent, 0o600.into(), &key)?;
+    let (inode, mut row) = new_regular(tx, parent, 0o600.into(), &key)?;
     // A command is acknowledged from two disks.
     let levels = [
         Some(row.policy.write),
@@ -57,7 +58,6 @@ pub(crate) fn create<S: Rows + ?Sized>(
         versions.bump(ActorId(tx.session().0));
     }
     tx.rows.put(keys::inline_block(inode), content.block.0.clone());
-    tx.put_inode(inode, &row)?;
     Ok((inode, row))
 }
 

@@ -21,7 +21,7 @@ use dfs_common::wire::namespace::{NamespaceChange, NamespaceOp};
 pub(crate) use hold::hold_existing;
 pub(crate) use length::found_length;
 pub(crate) use lock::{end_session as end_locks, list as list_locks, test as test_lock};
-pub(crate) use replace::replace;
+pub(crate) use replace::{install, replace};
 
 pub(crate) use trash::empty as empty_trash;
 

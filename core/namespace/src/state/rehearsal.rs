@@ -10,10 +10,11 @@ use crate::atomic;
 use crate::context::Context;
 use crate::obstacle::{Obstacle, answer_or_obstacle};
 use crate::store::{Overlay, Store};
+use crate::transaction::Transaction;
 
 impl<S: Store> State<S> {
     /// The inodes that the commit would change now, in ascending order. `None`: it would be
-    /// refused.
+    /// refused. Not every refusal is foreseen.
     pub fn rehearse(
         &self,
         request: &ChangeRequest,
@@ -31,10 +32,12 @@ impl<S: Store> State<S> {
                 user: actor.as_ref(),
                 ..Context::plain(time, request.session, caller, &cache.routing)
             };
-            atomic::apply(&mut rows, &mut counters, self.hasher.as_ref(), context, atomic)
+            let hasher = self.hasher.as_ref();
+            match atomic::predict(Transaction::new(&mut rows, &mut counters, hasher, context), atomic) {
+                Some(changed) => Ok(changed),
+                None => Ok(atomic::apply(&mut rows, &mut counters, hasher, context, atomic)?.changed),
+            }
         });
-        Ok(answer_or_obstacle(committed)?
-            .ok()
-            .map(|committed| committed.changed.into_iter().collect()))
+        Ok(answer_or_obstacle(committed)?.ok().map(Vec::from_iter))
     }
 }

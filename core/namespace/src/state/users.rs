@@ -144,7 +144,7 @@ impl<S: Store> State<S> {
     /// The name in the certificate that opened this session. `None`: it has ended.
     pub fn owner_of(&self, session: SessionId) -> Result<Option<NodeName>, StoreError> {
         let _cache = self.cache.read();
-        let row: Option<SessionRow> = store::get(&self.store, &keys::session(session))?;
+        let row: Option<SessionRow> = store::get_often(&self.store, &keys::session(session))?;
         Ok(row.map(|row| row.client))
     }
 

@@ -17,7 +17,7 @@ pub(super) fn step(path: &str, action: Action) -> Step {
 }
 
 /// `number` is that of its data id.
-fn put(bench: &mut Bench, path: &str, number: u64) -> Step {
+pub(super) fn put(bench: &mut Bench, path: &str, number: u64) -> Step {
     let staged = bench.entry(NamespaceOp::CreateUnnamed {
         parent: ROOT,
         mode: 0o600.into(),

@@ -2,11 +2,13 @@
 
 use dfs_common::grants::{GRANTS_ATTRIBUTE, LIFECYCLE_ATTRIBUTE};
 use dfs_common::wire::namespace::{NamespaceOp, NamespaceRead, SetAttributes, XattrMode};
+use dfs_common::wire::transaction::{Action, Guard};
 use dfs_common::{ErrorCode, InodeId, SessionId, User};
 
 use super::access::{add, attributes, open_session, owned, set_access, user};
+use super::atomic::{atomic, commit, step};
 use crate::command::CommandKind;
-use crate::testing::Bench;
+use crate::testing::{Bench, name};
 
 const DENIED: ErrorCode = ErrorCode::AccessDenied;
 
@@ -241,4 +243,39 @@ fn no_grant_opens_unfinished_uploads() {
     let part = scene.bench.create(uploads, "data").unwrap().inode;
     attributes(&mut scene.bench, uploads, owned(0o700)).unwrap();
     assert_eq!(scene.data(part), (false, false));
+}
+
+#[test]
+fn a_transaction_reuses_no_check_that_a_grant_has_passed() {
+    let mut scene = Scene::with("user:bob=get:/open/");
+    let [open, other] = [("open", scene.open[0]), ("other", scene.other[0])].map(|(text, inode)| Guard::Name {
+        parent: scene.bucket,
+        name: name(text),
+        inode: Some(inode),
+    });
+    let bob = scene.by(scene.bob);
+    assert_eq!(commit(bob, atomic(vec![open.clone()], vec![])), Ok(()));
+    assert_eq!(commit(bob, atomic(vec![open, other], vec![])), Err(DENIED));
+}
+
+#[test]
+fn a_transaction_cannot_search_a_directory_that_it_has_closed() {
+    let mut scene = Scene::new(37);
+    let search = step("bucket/missing", Action::RemoveIfThere);
+    let close = step(
+        "bucket",
+        Action::SetAttributes(SetAttributes {
+            mode: Some(0),
+            ..SetAttributes::default()
+        }),
+    );
+    let alice = scene.by(scene.alice);
+    assert_eq!(
+        commit(
+            alice,
+            atomic(vec![], vec![search.clone(), close.clone(), search.clone()])
+        ),
+        Err(DENIED)
+    );
+    assert_eq!(commit(alice, atomic(vec![], vec![search, close])), Ok(()));
 }

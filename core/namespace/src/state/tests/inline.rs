@@ -4,7 +4,7 @@ use dfs_common::inline::{INLINE_DEFAULT_BYTES, INLINE_MAX_BYTES, InlineContent, 
 use dfs_common::units::SEAL_SIZE_BYTES;
 use dfs_common::wire::namespace::{Attributes, NamespaceOp, NewData, SetAttributes};
 use dfs_common::wire::snapshots::SnapshotChange;
-use dfs_common::wire::transaction::{Action, Content, Step};
+use dfs_common::wire::transaction::{Action, Atomic, Content, Guard, Step};
 use dfs_common::{
     Account, CutKind, ErrorCode, InodeId, KekVersion, Level, PolicyChange, VolumeChange, VolumeId, VolumeLimits,
 };
@@ -416,4 +416,100 @@ fn golden_bytes_of_each_placement() {
         advance(&mut bench, inode, placement);
         assert_eq!(row(&bench, &keys::inode(inode))[length - 1..], [flags], "{placement:?}");
     }
+}
+
+#[test]
+fn a_rehearsal_names_exactly_the_inodes_that_the_commit_changes() {
+    for paths in [
+        &["new"][..],
+        &["old"],
+        &["old", "old"],
+        &["new", "new"],
+        &["in/old", "in/new", "old"],
+        &["made/new"],
+    ] {
+        let mut bench = finalized(Bench::new());
+        bench.mkdir(TOP, "in").unwrap();
+        for path in ["old", "in/old"] {
+            put(&mut bench, path, LENGTH).unwrap();
+        }
+        let mut steps = Vec::new();
+        for path in paths {
+            let (mode, name) = (0o755.into(), b"user.mark".to_vec());
+            let mkdir = Action::MkdirIfMissing {
+                mode,
+                mark: name.clone(),
+            };
+            steps.extend(path.split_once('/').map(|(above, _)| step(above, mkdir)));
+            bench.sequence += 1;
+            steps.push(put_step(path, content(&bench, LENGTH), LENGTH));
+            steps.push(step(
+                path,
+                Action::SetXattr {
+                    name,
+                    value: Some(vec![1]),
+                },
+            ));
+        }
+        let mut whole = atomic(vec![], steps);
+        whole.claimed = rehearse(&mut bench, &whole).unwrap();
+        for left_out in 0..whole.claimed.len() {
+            let mut partial = whole.clone();
+            partial.claimed.remove(left_out);
+            assert_eq!(commit(&mut bench, partial), Err(ErrorCode::Overloaded), "{paths:?}");
+        }
+        assert_eq!(commit(&mut bench, whole), Ok(()), "{paths:?}");
+    }
+}
+
+fn rehearse(bench: &mut Bench, atomic: &Atomic) -> Option<Vec<InodeId>> {
+    let request = bench.request(NamespaceOp::Atomic(atomic.clone().into()));
+    bench.state.rehearse(&request, atomic, bench.now()).unwrap()
+}
+
+#[test]
+fn a_rehearsal_recalls_nothing_for_a_user_without_the_rights() {
+    let mut bench = finalized(Bench::new());
+    let [own, closed] = ["own", "closed"].map(|name| bench.mkdir(TOP, name).unwrap().inode);
+    let hidden = bench.create(closed, "file").unwrap();
+    access::attributes(&mut bench, own, access::owned(0o700)).unwrap();
+    access::attributes(&mut bench, closed, access::owned(0)).unwrap();
+    let user = access::add(&mut bench, access::user("alice", &[]));
+    (bench.session, bench.sequence) = (access::open_session(&mut bench, user), 0);
+    for (guards, path, claimed) in [
+        (vec![], "own/new", Some(vec![own])),
+        (vec![], "closed/file", None),
+        (vec![Guard::Unchanged((&hidden).into())], "own/new", None),
+    ] {
+        let steps = vec![put_step(path, content(&bench, LENGTH), LENGTH)];
+        assert_eq!(rehearse(&mut bench, &atomic(guards, steps)), claimed);
+    }
+}
+
+#[test]
+fn inline_content_takes_over_a_name_as_staged_content_does() {
+    let [inline, staged] = [true, false].map(|is_inline| {
+        let mut bench = finalized(Bench::new());
+        let old = bench.create(TOP, "old").unwrap().inode;
+        access::attributes(&mut bench, old, access::owned(0o4751)).unwrap();
+        [("old", 100), ("new", 101)].map(|(path, number)| {
+            let mut put = if is_inline {
+                put_step(path, content(&bench, 7), 7)
+            } else {
+                super::atomic::put(&mut bench, path, number)
+            };
+            if let Action::Put { mode, .. } = &mut put.action {
+                *mode = 0o2660.into();
+            }
+            commit(&mut bench, atomic(vec![], vec![put])).unwrap();
+            let (file, top) = (bench.lookup(TOP, path).unwrap(), bench.stat(TOP).unwrap());
+            (
+                (file.mode, file.uid, file.gid, file.nlink, file.length_bytes),
+                top.change,
+                bench.state.counts(),
+                count_rows(&bench, b"dio"),
+            )
+        })
+    });
+    assert_eq!(inline, staged);
 }
