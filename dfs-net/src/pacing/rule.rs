@@ -20,6 +20,10 @@ const FLOOR_PERCENT: u32 = 5;
 /// A client is light if another one takes this many times as much.
 const LIGHT_DIVISOR: u32 = 2;
 
+/// A client's average cost follows about this many windows. A stall makes equal clients look
+/// unequal for a window or two, and pacing them would prolong it.
+const AVERAGE_WINDOWS: u32 = 8;
+
 /// The lightest client may take this many times the limit. The limit follows what it took in the
 /// last window, and its demand varies too much from one window to the next.
 const LIGHT_HEADROOM: u32 = 4;
@@ -70,6 +74,9 @@ struct Account {
     updated: Instant,
     /// One of its requests had to wait in this window.
     was_delayed: bool,
+    /// Moving average of its cost in earlier windows.
+    average: Duration,
+    last_charged: Instant,
 }
 
 impl Account {
@@ -95,7 +102,7 @@ impl Account {
 /// What the clients of one server have cost it. `C` identifies a client.
 #[derive(Debug)]
 pub(super) struct Rule<C> {
-    /// Only clients that have sent a request in this window, or have debts.
+    /// Only clients that have sent a request within [`LINGER`], or have debts.
     accounts: BTreeMap<C, Account>,
     window_began: Instant,
     /// Cost that each flow may cause in a window.
@@ -148,7 +155,9 @@ impl<C: Ord + Copy> Rule<C> {
         let most = self.limit.map_or(Duration::ZERO, |limit| limit + DEBT_MAX);
         let is_lightest = self.light.is_some_and(|(_, (_, lightest))| lightest == client);
         let debt = if is_lightest { cost / LIGHT_HEADROOM } else { cost };
-        let flow = &mut self.account(now, client).flows[class as usize];
+        let account = self.account(now, client);
+        account.last_charged = now;
+        let flow = &mut account.flows[class as usize];
         flow.spent += cost;
         flow.debt = (flow.debt + debt).min(most);
     }
@@ -158,6 +167,8 @@ impl<C: Ord + Copy> Rule<C> {
             flows: Default::default(),
             updated: now,
             was_delayed: false,
+            average: Duration::ZERO,
+            last_charged: now,
         });
         account.repay(now, self.limit);
         account
@@ -169,16 +180,18 @@ impl<C: Ord + Copy> Rule<C> {
             return;
         }
         self.window_began = now;
-        self.is_contended = self.accounts.len() > 1;
+        let is_present = |account: &&Account| account.was_delayed || !account.spent().is_zero();
+        self.is_contended = self.accounts.values().filter(is_present).count() > 1;
         let limit = self.next_limit(now, load);
         let before = std::mem::replace(&mut self.limit, limit);
         self.accounts.retain(|_, account| {
             account.repay(now, before);
             account.was_delayed = false;
+            account.average = (account.average * (AVERAGE_WINDOWS - 1) + account.spent()) / AVERAGE_WINDOWS;
             for flow in &mut account.flows {
                 flow.spent = Duration::ZERO;
             }
-            account.flows.iter().any(|flow| !flow.debt.is_zero())
+            now.duration_since(account.last_charged) < LINGER || account.flows.iter().any(|flow| !flow.debt.is_zero())
         });
     }
 
@@ -188,7 +201,7 @@ impl<C: Ord + Copy> Rule<C> {
         let is_delaying = accounts().any(|account| account.was_delayed);
         let lightest = (self.accounts.iter())
             .filter(|(_, account)| account.is_active() && !account.was_delayed)
-            .map(|(&client, account)| (account.spent(), client))
+            .map(|(&client, account)| (account.spent().max(account.average), client))
             .filter(|&(spent, _)| is_delaying || spent * LIGHT_DIVISOR <= heaviest)
             .min();
         self.light = lightest.map(|lightest| (now, lightest)).or(self.light);
@@ -318,5 +331,25 @@ mod tests {
     #[test]
     fn the_greedy_client_never_gets_less_than_the_light_one() {
         assert_eq!(Server::new(0).run([GREEDY, (2, Class::Short, 5)]), [30, 100]);
+    }
+
+    #[test]
+    fn equal_clients_are_not_paced_when_one_of_them_stalls() {
+        let mut server = Server::new(0);
+        server.run([(1, Class::Bulk, 5), (2, Class::Bulk, 5)]);
+        for step in 0..STEPS_PER_SECOND {
+            server.now += STEP;
+            server.rule.advance(server.now, || Load::Busy);
+            let is_stalled = step < STEPS_PER_SECOND / 4;
+            for (client, every) in [(1, 5), (2, if is_stalled { 200 } else { 5 })] {
+                if step % every == 0 {
+                    assert_eq!(
+                        server.rule.admit(server.now, (client, Class::Bulk), STEP),
+                        Ok(()),
+                        "{step}"
+                    );
+                }
+            }
+        }
     }
 }
