@@ -15,7 +15,7 @@ use openraft::{AnyError, EntryPayload, OptionalSend, StorageIOError};
 use super::error::{ConsensusError, LogError};
 use super::log::Log;
 use super::room::Room;
-use super::snapshot::{Export, Snapshots};
+use super::snapshot::{Export, SnapshotError, Snapshots};
 use super::state_machine::{MachineError, RowSink, StateMachine};
 use super::types::{
     Entry, LogId, OutcomeBatch, Position, SnapshotMeta, StorageError, StoredMembership, TypeConfig, command_bytes,
@@ -35,7 +35,7 @@ pub(super) struct MachineStore {
 /// Commands up to this total size are applied on the calling thread: they take little time in
 /// memory, and switching threads costs more. Larger batches must not delay other work. Their number
 /// would say little, since one command may have hundreds of changes.
-const INLINE_BYTES: usize = 4 << 10;
+const INLINE_BYTES: usize = 16 << 10;
 
 /// When the last batch began to be applied, and how long that took. A command shows this as its own
 /// span; under load it may be that of the next batch.
@@ -275,18 +275,37 @@ impl Export for Throttled<'_> {
     fn export(&self, sink: &mut RowSink<'_>) -> Result<Vec<u8>, MachineError> {
         let mut throttle = dfs_tasks::Throttle::begin();
         StateMachine::export(self.0, &mut |key, value| {
-            if throttle.rested() < EXPORT_REST_MAX && !self.1.is_closing() {
-                throttle.step(std::thread::sleep);
+            if throttle.rested() < EXPORT_REST_MAX {
+                throttle.step(|time| {
+                    if !self.1.is_closing() && !self.1.report().is_low() {
+                        std::thread::sleep(time);
+                    }
+                });
             }
             sink(key, value)
         })
     }
 }
 
+/// A slow export may be overtaken by changes or by an import. Raft stops if a snapshot fails, so
+/// there is a second attempt at full speed.
+pub(super) fn build_gently(
+    snapshots: &Snapshots,
+    machine: &dyn StateMachine,
+) -> Result<(SnapshotMeta, PathBuf), SnapshotError> {
+    match snapshots.build(&Throttled(machine, &snapshots.room)) {
+        Err(SnapshotError::Machine(error)) => {
+            tracing::info!(%error, "a snapshot begins again");
+            snapshots.build(machine)
+        }
+        built => built,
+    }
+}
+
 impl RaftSnapshotBuilder<TypeConfig> for MachineStore {
     async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>, StorageError> {
         let (snapshots, machine) = (self.snapshots.clone(), self.machine.clone());
-        let built = dfs_tasks::spawn_blocking(move || snapshots.build(&Throttled(&*machine, &snapshots.room)))
+        let built = dfs_tasks::spawn_blocking(move || build_gently(&snapshots, &*machine))
             .await
             .map_err(|error| write_failed(&error))?;
         let (meta, path) = built.map_err(|error| write_failed(&error))?;

@@ -210,6 +210,20 @@ impl Link {
 }
 
 impl Link {
+    /// Waits while the log grows, and the other followers store it in time.
+    async fn rest_as_spare(&self) {
+        let LinkFactory { log, spares, .. } = &self.network;
+        let began = Instant::now();
+        while began.elapsed() < spares::RESTS_MAX
+            && let Some(last) = log.state().1
+        {
+            tokio::time::sleep(spares::REST).await;
+            if log.state().1 == Some(last) || !spares.lock().has_quorum_without(self.to, last) {
+                return;
+            }
+        }
+    }
+
     /// Refuses to send while this leader has resigned, see `hearing`.
     fn may_speak(&self) -> Result<(), Unreachable> {
         if self.network.hearing.lock().is_mute(Instant::now()) {
@@ -277,7 +291,7 @@ impl RaftNetwork<TypeConfig> for Link {
             && self.network.spares.lock().acknowledge(self.to, last.log_id, size)
         {
             // The engine reads the next entries only when it has this answer.
-            tokio::time::sleep(spares::REST).await;
+            self.rest_as_spare().await;
         }
         Ok(answer)
     }

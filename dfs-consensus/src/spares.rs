@@ -1,15 +1,17 @@
 //! Finds the followers that a commit has not needed. Pure.
 //!
 //! Such a *spare* follower gets its next entries a little later, in one message and with one sync.
-//! Once it answers before the quorum is complete, it is no longer spare. So a slow or dead follower
-//! delays commits by one [`REST`] at most.
+//! It rests only while the others keep up, so a slow or dead follower delays a commit by two
+//! [`REST`]s at most.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::types::LogId;
 
-pub(crate) const REST: Duration = Duration::from_millis(10);
+pub(crate) const REST: Duration = Duration::from_millis(5);
+/// Rests in a row end well before the next heartbeat is due.
+pub(crate) const RESTS_MAX: Duration = Duration::from_millis(40);
 
 /// A longer message shares its cost well enough, and its receiver may be catching up.
 const SHORT_MAX_ENTRIES: usize = 64;
@@ -34,10 +36,16 @@ impl Spares {
     /// Notes that a follower has stored so many entries and bytes, up to `last`. Returns whether it
     /// is spare.
     pub(crate) fn acknowledge(&mut self, follower: u64, last: LogId, (entries, bytes): (usize, usize)) -> bool {
-        self.matched.remove(&follower);
-        let before_it = self.matched.values().filter(|matched| **matched >= last).count();
         self.matched.insert(follower, last);
-        before_it >= self.needed && entries <= SHORT_MAX_ENTRIES && bytes <= SHORT_MAX_BYTES
+        self.has_quorum_without(follower, last) && entries <= SHORT_MAX_ENTRIES && bytes <= SHORT_MAX_BYTES
+    }
+
+    pub(crate) fn has_quorum_without(&self, follower: u64, entry: LogId) -> bool {
+        let others = self
+            .matched
+            .iter()
+            .filter(|&(&other, &matched)| other != follower && matched >= entry);
+        others.count() >= self.needed
     }
 }
 
@@ -69,5 +77,15 @@ mod tests {
         spares.acknowledge(2, entry(10_000), (1, 100));
         assert!(!spares.acknowledge(3, entry(256), (256, 10_000)));
         assert!(!spares.acknowledge(3, entry(259), (3, 300_000)));
+    }
+
+    #[test]
+    fn a_spare_is_needed_when_the_other_follower_falls_behind() {
+        let mut spares = Spares::new(3);
+        spares.acknowledge(2, entry(7), (1, 100));
+        spares.acknowledge(3, entry(5), (1, 100));
+        assert!(spares.has_quorum_without(3, entry(7)));
+        assert!(!spares.has_quorum_without(3, entry(8)));
+        assert!(!spares.has_quorum_without(2, entry(7)));
     }
 }

@@ -46,6 +46,7 @@ struct ToyMachine(Mutex<Toy>);
 
 #[derive(Clone, Default)]
 struct Toy {
+    fails_next_export: bool,
     commands: Vec<Vec<u8>>,
     position: Option<Vec<u8>>,
 }
@@ -68,6 +69,9 @@ impl StateMachine for ToyMachine {
     }
 
     fn export(&self, sink: &mut RowSink<'_>) -> Result<Vec<u8>, MachineError> {
+        if std::mem::take(&mut self.0.lock().fails_next_export) {
+            return Err("too slow".into());
+        }
         let toy = self.0.lock().clone();
         for (number, command) in toy.commands.iter().enumerate() {
             sink(&(number as u64).to_be_bytes(), command)?;
@@ -81,6 +85,7 @@ impl StateMachine for ToyMachine {
             commands.push(row?.1);
         }
         *self.0.lock() = Toy {
+            fails_next_export: false,
             commands,
             position: Some(position.to_vec()),
         };
@@ -362,7 +367,7 @@ async fn one_that_is_far_behind_or_lost_its_state_gets_a_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_that_rotted_is_put_aside_and_another_one_made() {
+async fn a_snapshot_that_rotted_or_failed_is_made_again() {
     let cluster = Cluster::new(10_000, 5).await;
     cluster.propose("first").await;
     cluster.same_everywhere(1).await;
@@ -388,6 +393,10 @@ async fn a_snapshot_that_rotted_is_put_aside_and_another_one_made() {
     assert_eq!(another.last_log_id, meta.last_log_id);
     assert!(snapshots.verify(&at).is_ok());
     assert!(path.with_extension("damaged").exists());
+
+    machine.0.lock().fails_next_export = true;
+    let (repeated, _) = crate::machine::build_gently(&snapshots, &*machine).unwrap();
+    assert_eq!(repeated.last_log_id, meta.last_log_id);
     cluster.close().await;
 }
 

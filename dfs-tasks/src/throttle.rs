@@ -48,3 +48,22 @@ impl Throttle {
 pub fn thread_time() -> Duration {
     Duration::try_from(rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime)).unwrap_or_default()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slice_of_work_is_followed_by_a_longer_but_bounded_rest() {
+        for worked in [SLICE, REST_MAX * 2] {
+            let (mut throttle, mut asked) = (Throttle::begin(), Duration::ZERO);
+            std::thread::sleep(worked);
+            throttle.step(|time| {
+                asked = time;
+                std::thread::sleep(time);
+            });
+            assert!((SLICE * REST_TIMES..=REST_MAX).contains(&asked), "{asked:?}");
+            assert!(throttle.rested() >= asked);
+        }
+    }
+}

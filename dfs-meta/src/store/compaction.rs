@@ -349,8 +349,8 @@ mod tests {
             let mut batch = Batch::default();
             for (key, value) in rows {
                 match value {
-                    Some(value) => batch.put(key.to_be_bytes().to_vec(), value),
-                    None => batch.delete(key.to_be_bytes().to_vec()),
+                    Some(value) => batch.put(key.to_be_bytes(), value),
+                    None => batch.delete(key.to_be_bytes()),
                 }
             }
             self.0.commit(batch.clone()).unwrap();

@@ -246,8 +246,8 @@ mod tests {
         let mut batch = Batch::default();
         for (key, value) in rows {
             match value {
-                Some(value) => batch.put(key.to_vec(), value.to_vec()),
-                None => batch.delete(key.to_vec()),
+                Some(value) => batch.put(key, value.to_vec()),
+                None => batch.delete(key),
             }
         }
         batch
@@ -297,7 +297,7 @@ mod tests {
         store.commit(batch(&[(b"old", Some(b"1"))])).unwrap();
         let mut large = Batch::default();
         for row in 0..ROWS {
-            large.put(row.to_be_bytes().to_vec(), value(row));
+            large.put(row.to_be_bytes(), value(row));
         }
         let mut events = store.current.read().tree().unwrap().watch_prefix([0]);
         let answer = std::thread::scope(|scope| {

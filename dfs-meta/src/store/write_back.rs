@@ -186,8 +186,12 @@ impl<S: Store> Shared<S> {
         }
     }
 
-    /// Pauses within a batch, unless the next one is full already.
+    /// Pauses within a batch, unless the next one is full already. On a low disk, the room that was
+    /// found for the batch may not last.
     fn rest(&self, time: Duration) {
+        if self.room.report().is_low() {
+            return;
+        }
         let rests = |work: &mut Work| !work.stop && !work.hurry && self.pending.read().len() <= 2;
         self.changed.wait_while_for(&mut self.work.lock(), rests, time);
     }
@@ -201,9 +205,7 @@ impl<S: Store> Shared<S> {
             if !guarded(|| self.below.compact(disk))? {
                 return Ok(false);
             }
-            if !disk.is_low() {
-                step();
-            }
+            step();
         }
         Ok(true)
     }
