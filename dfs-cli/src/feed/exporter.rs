@@ -18,6 +18,9 @@ use crate::args::feed::FeedRunArgs;
 /// How often the position is stored. It bounds what a crash repeats.
 const STORE_EVERY: Duration = Duration::from_secs(1);
 
+/// Each delivery to files costs a sync, so events gather for this long after one.
+const FILES_GATHER: Duration = Duration::from_millis(200);
+
 enum Receiver {
     Nats(Box<Nats>),
     Files(HourlyFiles),
@@ -124,6 +127,9 @@ impl Exporter {
                     Err(error) if !is_transient(&error) => return Err(Failure::plain(error)),
                     _ => stored_at = Instant::now(),
                 }
+            }
+            if matches!(self.receiver, Receiver::Files(_)) && !page.has_more {
+                tokio::time::sleep(FILES_GATHER).await;
             }
         }
     }
