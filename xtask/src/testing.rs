@@ -63,9 +63,20 @@ fn outside_the_gate() -> Result<String> {
     Ok(format!("test(/^({})$/)", names.join("|")))
 }
 
+/// Tests that read no real clock, so they may run on what other work leaves of the processors.
+const SIMULATIONS: &str = "package(dfs-sim) | package(dfs-bft) | package(dfs-chain) | package(dfs-file) \
+    | package(dfs-lease) | package(dfs-namespace) | package(dfs-replica) | package(dfs-shuttle) \
+    | (binary(=client) & test(/^(inline|model|predictions|sharing)::/))";
+
+pub(crate) fn simulations() -> Command {
+    let mut tests = nextest(Gate, Half::OfGate);
+    tests.args(["--profile", "idle", "-E", SIMULATIONS]);
+    tests
+}
+
 pub(crate) fn unit_tests() -> Command {
     let mut tests = nextest(Gate, Half::OfGate);
-    tests.args(["-E", "not binary(e2e)"]);
+    tests.args(["-E", &format!("not (binary(e2e) | {SIMULATIONS})")]);
     tests
 }
 

@@ -31,6 +31,10 @@ const END_TO_END: &[Step] = &[step("e2e", |_| testing::end_to_end_of_gate(&[]))]
 const BESIDE_END_TO_END: &[Step] = &[
     step("build-tests", |lane| lane.run(&mut Gate.everything())),
     step("clippy", |_| Gate.check_lints()),
+    step("simulations", |lane| {
+        Gate.list("--tests")?;
+        lane.run(&mut testing::simulations())
+    }),
     step("doc", |lane| lane.run(&mut docs::of_libraries()?)),
 ];
 
