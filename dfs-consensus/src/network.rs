@@ -214,6 +214,7 @@ impl Link {
     async fn rest_as_spare(&self) {
         let LinkFactory { log, spares, .. } = &self.network;
         let began = Instant::now();
+        tokio::time::sleep(spares::REST).await;
         while began.elapsed() < spares::RESTS_MAX
             && let Some(last) = log.state().1
         {

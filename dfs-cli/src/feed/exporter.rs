@@ -128,7 +128,7 @@ impl Exporter {
                     _ => stored_at = Instant::now(),
                 }
             }
-            if matches!(self.receiver, Receiver::Files(_)) && !page.has_more {
+            if matches!(self.receiver, Receiver::Files(_)) && !page.has_more && !lines.is_empty() {
                 tokio::time::sleep(FILES_GATHER).await;
             }
         }

@@ -99,7 +99,7 @@ pub(crate) fn apply<S: Rows + ?Sized>(
 }
 
 /// What [`apply`] would change if it succeeded, for the usual small commit and at a fraction of the
-/// cost. The caller has the right to change these inodes, and to see the guarded ones. `None`: only
+/// cost. The guards hold, and the caller has the right to change these inodes. `None`: only
 /// [`apply`] can tell.
 pub(crate) fn predict<S: Rows + ?Sized>(tx: Transaction<'_, '_, S>, atomic: &Atomic) -> Option<BTreeSet<InodeId>> {
     if !atomic.has_inline_content() || atomic.steps.len() > STEPS_MAX || atomic.guards.len() > GUARDS_MAX {
@@ -108,9 +108,7 @@ pub(crate) fn predict<S: Rows + ?Sized>(tx: Transaction<'_, '_, S>, atomic: &Ato
     let mut commit = Commit::new(tx, atomic.root);
     let changed = commit.predict(&atomic.steps).ok()??;
     for guard in &atomic.guards {
-        if matches!(guard, Guard::Unchanged(version) if !changed.contains(&version.inode)) {
-            check_guard(&mut commit, guard).ok()?;
-        }
+        check_guard(&mut commit, guard).ok()?;
     }
     Some(changed)
 }

@@ -468,7 +468,7 @@ fn rehearse(bench: &mut Bench, atomic: &Atomic) -> Option<Vec<InodeId>> {
 }
 
 #[test]
-fn a_rehearsal_recalls_nothing_for_a_user_without_the_rights() {
+fn a_rehearsal_recalls_nothing_for_a_user_without_the_rights_or_with_a_failed_guard() {
     let mut bench = finalized(Bench::new());
     let [own, closed] = ["own", "closed"].map(|name| bench.mkdir(TOP, name).unwrap().inode);
     let hidden = bench.create(closed, "file").unwrap();
@@ -479,6 +479,15 @@ fn a_rehearsal_recalls_nothing_for_a_user_without_the_rights() {
     for (guards, path, claimed) in [
         (vec![], "own/new", Some(vec![own])),
         (vec![], "closed/file", None),
+        (
+            vec![Guard::Name {
+                parent: TOP,
+                name: crate::testing::name("own"),
+                inode: None,
+            }],
+            "own/new",
+            None,
+        ),
         (vec![Guard::Unchanged((&hidden).into())], "own/new", None),
     ] {
         let steps = vec![put_step(path, content(&bench, LENGTH), LENGTH)];
