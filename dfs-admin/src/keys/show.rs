@@ -63,7 +63,10 @@ fn server_view(id: MetaId, status: &Result<KeyServerStatus>) -> KeyHolderView {
             Err(error) => Some(error.detail.clone()),
             Ok(status) => {
                 let lacks = || (!status.has_master).then(|| "it does not have the master key".to_owned());
-                status.report.wrapper_fault.clone().or_else(lacks)
+                // Stopping another server now would leave the group without a leader.
+                let is_joining = status.report.log_index.is_none();
+                let joins = || is_joining.then(|| "it cannot vote until it has caught up".to_owned());
+                status.report.wrapper_fault.clone().or_else(lacks).or_else(joins)
             }
         },
     }

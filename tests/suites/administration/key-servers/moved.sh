@@ -6,6 +6,10 @@
 echo one > "$M/one"
 stop keys-1; cp -a "$D/nodes/keys-1" old; start keys-1; soon dfs keys status
 
+# The status does not call a server well that cannot vote.
+stop keys-1 keys-2 keys-3; touch "$(find "$D/nodes/keys-3" -type d -name snapshots)/../joining"; start keys-3
+soon says 'cannot vote' dfs keys status; start keys-1 keys-2; soon dfs keys status
+
 # One is put back, and another has missed the rotation: together they must not serve.
 stop keys-2; dfs keys rotate / --wait; echo two > "$M/two"
 stop keys-1 keys-3; rm -r "$D/nodes/keys-1"; mv old "$D/nodes/keys-1"; start keys-1 keys-2
