@@ -364,8 +364,8 @@ impl Mount {
     /// or has made the file shorter than that. The caller must hold the commit turn, and this mount
     /// must have no uncommitted length.
     ///
-    /// A truncation takes effect when it begins, so it succeeds if another mount takes over its cut.
-    /// Repeating it would remove what that mount has written since.
+    /// A truncation takes effect when it begins, so it succeeds if another mount takes over its
+    /// cut. Repeating it would remove what that mount has written since.
     async fn cut_once(
         self: &Arc<Self>,
         file: &Arc<FileState>,
