@@ -53,5 +53,6 @@ pub use prefetch::{HELD_FIRST, Prefetcher};
 pub use quorum::{LeaseQuorum, Poll, Renewal, WriteAttempt};
 pub use sequence::{EventLog, Sequence, Stamp};
 pub use shown::{Invalidations, KernelAnswers, Name};
-pub use table::{Claim, HoldWait, LeaseTable, PauseWait, ReadMark, Restriction, Trust, Wait, announced_epoch};
+pub use table::capabilities::announced_epoch;
+pub use table::{Claim, HoldWait, LeaseTable, PauseWait, ReadMark, Restriction, Trust, Wait};
 pub use writes::WriteLeases;

@@ -7,7 +7,7 @@
 //! steps, and so do requests for write leases (see `write`).
 
 mod callbacks;
-mod capabilities;
+pub(crate) mod capabilities;
 mod epoch;
 mod holder;
 mod holds;
@@ -35,7 +35,6 @@ use crate::grant::KEPT;
 use crate::sequence::{EventLog, Stamp};
 use crate::sharing::Sharing;
 
-pub use capabilities::announced_epoch;
 use epoch::Holds;
 pub use epoch::{HoldWait, Restriction, Trust};
 use holder::{Holder, Recall, RecallKind, SESSION_LEASES_MAX, first_run};
