@@ -24,6 +24,7 @@ use crate::chunks::Durability;
 use crate::client::{Client, detached};
 use crate::data::share::Sharing;
 use crate::meta::Route;
+use crate::meta::room::with_recalled_room;
 use crate::options::OpenMode;
 
 /// Pieces of one file that are on their way at a time.
@@ -315,11 +316,19 @@ impl Client {
             if !atomic.steps.is_empty() {
                 session.check_writable([atomic.root])?;
             }
-            let _unpaused = session.unpaused().await;
-            let op = NamespaceOp::Atomic(Box::new(atomic));
-            let outcome = span
-                .around(Box::pin(session.change_unleased(caller, op, client.mount().deadline())))
-                .await;
+            let send = |atomic| {
+                Box::pin(async {
+                    let _unpaused = session.unpaused().await;
+                    let op = NamespaceOp::Atomic(Box::new(atomic));
+                    session.change_unleased(caller, op, client.mount().deadline()).await
+                })
+            };
+            // Replaced files count until their purge. Refused inline content comes again, staged.
+            let outcome = if atomic.has_inline_content() {
+                span.around(send(atomic)).await
+            } else {
+                span.around(with_recalled_room(|| send(atomic.clone()))).await
+            };
             span.end(outcome.as_ref().err());
             outcome.map(drop).map_err(|error| {
                 if error.retry_class() == RetryClass::Fatal {

@@ -44,7 +44,7 @@ fn print_status(view: &KeyServiceView) {
     output::paragraph(match (view.serves, has_leader, view.has_custodians) {
         (true, _, true) => "Two custodians can restore the master key.",
         (true, _, false) => "There are no custodians; see: dfs keys custodians init --help",
-        (false, false, _) => "No keys are handed out: a majority of the key servers must run.",
+        (false, false, _) => "No keys are handed out until a majority of the key servers has elected a leader.",
         (false, true, true) => "No keys are handed out: repair a wrapper, or run dfs keys custodians recover",
         (false, true, false) => "No keys are handed out: repair a wrapper.",
     });

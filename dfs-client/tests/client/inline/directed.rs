@@ -1,8 +1,9 @@
 //! Cases that need a certain level, limit or permission.
 
 use dfs_client::{IfExists, OpenMode};
-use dfs_common::ValidName;
 use dfs_common::wire::namespace::{Attributes, SetAttributes};
+use dfs_common::{ValidName, VolumeChange, VolumeLimits};
+use dfs_namespace::command::CommandKind;
 
 use super::World;
 use super::files::{is_inline, read};
@@ -88,5 +89,27 @@ fn a_create_without_write_rights_opens_an_inline_file_for_reading() {
         let refusal = Box::pin(client.write(handle, 0, "other".into())).await.unwrap_err();
         assert_eq!(refusal.code, dfs_common::ErrorCode::BadHandle);
         assert_eq!(read(&user, handle, CONTENT.len()).await.unwrap(), CONTENT);
+    });
+}
+
+#[test]
+fn overwrites_at_a_limit_wait_for_the_purge_of_replaced_files() {
+    runtime(SEED).block_on(async {
+        let (world, mut dice) = (World::start(SEED), Dice::new(SEED));
+        let change = VolumeChange::Limits(VolumeLimits {
+            bytes: Some(3 * CONTENT.len() as u64),
+            inodes: None,
+        });
+        world.cluster.submit(CommandKind::ChangeVolume {
+            directory: world.top,
+            change,
+        });
+        let mount = connect(&world, &mut dice, Tenant::HostInVolume, None).await;
+        // A new leader purges nothing until the leases of the last one have ended.
+        tokio::time::sleep(std::time::Duration::from_secs(10)).await;
+        for _ in 0..12 {
+            put(&mount, "file").await;
+        }
+        assert_eq!(get(&mount, "file").await, CONTENT);
     });
 }

@@ -108,7 +108,7 @@ async fn make(shared: &Arc<Shared>, mut change: ChangeRequest, time: Duration) -
     if let Some(epoch) = epoch {
         note_new_hold(shared, Hold { session, epoch }, &made)?;
     }
-    volumes::recall_room_for(shared, &made)?;
+    volumes::recall_room_for(shared, &made, made.affected.first().copied())?;
     if let Ok(
         NamespaceChange::Entry {
             attributes, held: true, ..

@@ -75,16 +75,27 @@ pub(super) async fn commit(
                     let session = change.session;
                     end(shared, TransactionId { session, number });
                 }
-                return Ok(ChangeOutcome {
+                let made = ChangeOutcome {
                     outcome,
                     affected: Vec::new(),
                     since: None,
-                });
+                };
+                super::volumes::recall_room_for(shared, &made, Some(inode_in_volume(atomic)))?;
+                return Ok(made);
             }
             other => return Err(unexpected(&other)),
         }
     }
     Err(RequestError::InUse.into())
+}
+
+/// The root of a transaction may lie above its volume, but a staged file is in it.
+fn inode_in_volume(atomic: &Atomic) -> InodeId {
+    let staged = atomic.contents().find_map(|content| match content {
+        Content::Staged(inode) => Some(*inode),
+        _ => None,
+    });
+    staged.unwrap_or(atomic.root)
 }
 
 async fn rehearse(

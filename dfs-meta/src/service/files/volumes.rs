@@ -24,13 +24,13 @@ fn recall_room(shared: &Shared, volume: VolumeId) -> Result<()> {
     Ok(())
 }
 
-/// The same if this change has found no room. Its mount may try again.
-pub(crate) fn recall_room_for(shared: &Shared, made: &ChangeOutcome) -> Result<()> {
+/// The same if this change of `inode` has found no room. Its mount may try again.
+pub(crate) fn recall_room_for(shared: &Shared, made: &ChangeOutcome, inode: Option<InodeId>) -> Result<()> {
     if made
         .outcome
         .as_ref()
         .is_err_and(|it| it.code == ErrorCode::QuotaExceeded)
-        && let Some(&inode) = made.affected.first()
+        && let Some(inode) = inode
         && let Some(volume) = shared.state.volume_of(inode)?
     {
         recall_room(shared, volume)?;
