@@ -12,7 +12,7 @@
 //! missing row.) The checksum covers sealed bytes, so a start and a compaction decrypt nothing. It
 //! guards against accidents only; servers compare the [`digest`](super::digest).
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -119,6 +119,12 @@ fn redo(database: &sled::Db, tree: &sled::Tree) -> sled::Result<()> {
     Ok(())
 }
 
+/// sled keeps large values in files that are named by their place in its log. If a power cut takes
+/// the whole log, it begins anew but leaves those files, and a write at the same place fails.
+fn remove_blobs(database: &Path) -> std::io::Result<()> {
+    std::fs::read_dir(database.join("blobs"))?.try_for_each(|blob| std::fs::remove_file(blob?.path()))
+}
+
 pub(super) fn backend(doing: &'static str) -> impl Fn(sled::Error) -> StoreError {
     move |source| StoreError::Backend {
         doing,
@@ -153,6 +159,9 @@ impl Database {
                     opened => break opened?,
                 }
             };
+            if !database.was_recovered() {
+                remove_blobs(&path)?;
+            }
             let tree = database.open_tree("rows")?;
             redo(&database, &tree)?;
             let sum = checked_sum(&tree);
@@ -249,4 +258,27 @@ pub(crate) fn mend_checksum(tree: &sled::Tree) {
         sum.add(&key, &value);
     }
     tree.insert(CHECKSUM_KEY, &sum.checksum.to_le_bytes()).unwrap();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_database_that_has_lost_its_log_takes_large_batches_again() {
+        let directory = tempfile::tempdir().unwrap();
+        let [first, second] = ["first", "second"].map(|name| directory.path().join(name));
+        let write = |path: &Path| {
+            let (database, mut sum) = Database::open(path.to_owned()).unwrap();
+            let (mut rows, value) = (Writes::with_capacity(0), vec![7; 1 << 20]);
+            rows.push(b"key", Some(&value));
+            sum.add(b"key", &value);
+            database.commit(rows, sum, &mut || ()).unwrap();
+        };
+        write(&first);
+        std::fs::create_dir(&second).unwrap();
+        std::fs::rename(first.join("blobs"), second.join("blobs")).unwrap();
+        assert!(std::fs::read_dir(second.join("blobs")).unwrap().count() > 0);
+        write(&second);
+    }
 }
