@@ -95,7 +95,8 @@ impl Drop for Running {
 }
 
 fn play(arguments: &Arguments, bug: Option<Bug>) -> Result<History> {
-    let cluster = DevCluster::up();
+    // Ten minutes of transfers do not fit into the memory that the servers of a test share.
+    let cluster = DevCluster::up_on_disk();
     let (log, program) = (cluster.local().join("notes"), std::env::current_exe()?);
     open_accounts(&cluster.mount)?;
     let start = || Running::start(Command::new(&program), &cluster.config(), &log, bug);
