@@ -32,6 +32,8 @@ pub struct Filter {
     pub hold_reads: bool,
     /// The next request for conflicts waits here until the test lets it go on.
     pub next_conflicts: Option<Arc<Gate>>,
+    /// The epochs of the capabilities that requests have shown to storage nodes.
+    pub shown_epochs: BTreeSet<AccessEpoch>,
     pub counts: Counts,
 }
 

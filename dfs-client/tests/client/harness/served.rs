@@ -16,6 +16,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::cluster::{CLUSTER, Cluster, Servers};
 use super::filter::{Counts, Filter};
 use super::storage::Chunk;
+use super::tenant::Tenant;
 
 pub struct ServedCluster {
     pub servers: Arc<Cluster>,
@@ -88,6 +89,13 @@ impl ServedCluster {
     pub async fn client(&mut self) -> Client {
         let mut options = self.options();
         options.deadline = Duration::from_secs(10);
+        Client::connect(options).await.unwrap()
+    }
+
+    /// The tenant must have been set up.
+    pub async fn client_of(&mut self, tenant: Tenant) -> Client {
+        let mut options = self.options();
+        options.credentials = self.authority.issue(tenant.name()).unwrap();
         Client::connect(options).await.unwrap()
     }
 
@@ -196,6 +204,10 @@ impl Service for Storage {
     async fn call(&self, request: Incoming<StorageRequest>) -> Result<Outgoing> {
         if self.filter.lock().dead.contains(&self.me) {
             tokio::time::sleep(Duration::from_mins(1)).await;
+        }
+        if !request.capability.is_empty() {
+            let shown: Vec<Capability> = codec::decode(&request.capability).unwrap();
+            self.filter.lock().shown_epochs.extend(shown.iter().map(|it| it.epoch));
         }
         let mut payload = request.payload;
         let StorageRequest::Writes(writes) = request.request else {
