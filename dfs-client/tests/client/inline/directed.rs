@@ -1,6 +1,7 @@
 //! Cases that need a certain level, limit or permission.
 
 use dfs_client::{IfExists, OpenMode};
+use dfs_common::timing::NODE_LEASE_MS;
 use dfs_common::wire::namespace::{Attributes, SetAttributes};
 use dfs_common::{ValidName, VolumeChange, VolumeLimits};
 use dfs_namespace::command::CommandKind;
@@ -105,8 +106,8 @@ fn overwrites_at_a_limit_wait_for_the_purge_of_replaced_files() {
             change,
         });
         let mount = connect(&world, &mut dice, Tenant::HostInVolume, None).await;
-        // A new leader purges nothing until the leases of the last one have ended.
-        tokio::time::sleep(std::time::Duration::from_secs(10)).await;
+        // These nodes send no heartbeats, so nothing is purged until their first leases are over.
+        tokio::time::sleep(std::time::Duration::from_millis(2 * NODE_LEASE_MS)).await;
         for _ in 0..12 {
             put(&mount, "file").await;
         }
