@@ -13,7 +13,7 @@ use super::record::SEGMENT_HEADER_BYTES;
 use super::recovery::list_segments;
 use super::{Log, LogOptions};
 use crate::error::LogError;
-use crate::tests::ToySeal;
+use crate::tests::harness::ToySeal;
 use crate::types::{CommandBatch, Entry, LogId, Vote};
 
 fn options(directory: &Path) -> LogOptions {
