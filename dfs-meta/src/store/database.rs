@@ -45,12 +45,10 @@ const REDO_KEY: &[u8] = b"redo";
 /// What one row adds to the checksum. A batch can update a sum from its own rows alone, and the
 /// order of rows does not matter.
 fn weight(key: &[u8], sealed: &[u8]) -> u128 {
-    let mut hasher = blake3::Hasher::new();
-    hasher.update(&(key.len() as u64).to_le_bytes());
-    hasher.update(key);
-    hasher.update(sealed);
+    // In one piece, so that blake3 works on several chunks at once.
+    let hash = blake3::hash(&[&(key.len() as u64).to_le_bytes(), key, sealed].concat());
     let mut first = [0; 16];
-    first.copy_from_slice(&hasher.finalize().as_bytes()[..16]);
+    first.copy_from_slice(&hash.as_bytes()[..16]);
     u128::from_le_bytes(first)
 }
 

@@ -67,13 +67,15 @@ impl MergedBatch {
         self.order.iter()
     }
 
+    /// The last key with each tag.
+    pub(super) fn last_keys(&self) -> impl Iterator<Item = &Key> {
+        let before_tag = |key: &&Key| self.order.range(..Key::new(key.get(..1)?)).next_back();
+        std::iter::successors(self.order.last(), before_tag)
+    }
+
     pub(super) fn to_batch(&self, step: &mut dyn FnMut()) -> Batch {
-        let mut batch = Batch::default();
-        for key in &self.order {
-            batch.set(key.clone(), self.rows[key].clone());
-            step();
-        }
-        batch
+        let rows = self.order.iter().inspect(|_| step());
+        rows.map(|key| (key.clone(), self.rows[key].clone())).collect()
     }
 }
 

@@ -37,9 +37,9 @@ const TIDY_EVERY: Duration = Duration::from_secs(1);
 
 /// Until a batch is full, the thread rests this many times as long as it took to write the last
 /// one: requests need the processor more than the store below does.
-const REST: u32 = 32;
-/// A replaced file is purged within this time, so its rows are seldom written at all.
-const REST_MAX: Duration = Duration::from_secs(10);
+const REST: u32 = 64;
+/// A replaced file is purged in a tenth of this time, so its rows are seldom written at all.
+const REST_MAX: Duration = Duration::from_secs(20);
 
 /// For this many rows that are written, a compaction in progress takes one step. So it ends under
 /// load too.
@@ -237,8 +237,19 @@ impl<S: Store> Shared<S> {
         guarded(|| self.below.commit_in_steps(oldest.to_batch(step), step))?;
         // While the batch is pending, nobody reads these rows from the store below.
         self.read.forget(oldest.keys().inspect(|_| step()));
+        guarded(|| oldest.last_keys().try_for_each(|key| self.learn_gap_after(key)))?;
         self.pending.write().written();
         Ok(oldest.keys().len())
+    }
+
+    /// Most kinds of rows get rising keys. One that comes and goes within a known gap leaves no
+    /// deletion to write, even if nobody has searched for it.
+    fn learn_gap_after(&self, key: &Key) -> Result<(), StoreError> {
+        let next = Key::new(&[&key[..], &[0]].concat());
+        if let Err(generation) = self.read.gap_end(&next) {
+            self.first_below(&next, &next, generation)?;
+        }
+        Ok(())
     }
 
     /// The first row of the store below in `from..to`. The search goes on to the last key with the
@@ -490,6 +501,21 @@ mod tests {
             assert_eq!(store.scan(&[1, number], &[1, number + 1], 8).unwrap(), []);
         }
         assert_eq!(*store.below().scanned.lock(), 1);
+    }
+
+    #[test]
+    fn the_gap_after_each_kind_of_written_row_is_known() {
+        let (store, mut rows) = (store(MemoryStore::default()), Batch::default());
+        for key in [[1, 1], [1, 5], [2, 7]] {
+            rows.put(key, vec![]);
+        }
+        store.commit(rows).unwrap();
+        store.drain().unwrap();
+        let is_missing = |key: [u8; 2]| store.shared.read.gap_end(&Key::new(&key)).is_ok();
+        assert_eq!(
+            [[1, 5], [1, 6], [2, 7], [2, 8]].map(is_missing),
+            [false, true, false, true]
+        );
     }
 
     #[test]

@@ -144,6 +144,19 @@ pub struct Batch {
     bytes: usize,
 }
 
+impl FromIterator<(Key, Option<Value>)> for Batch {
+    fn from_iter<I: IntoIterator<Item = (Key, Option<Value>)>>(rows: I) -> Self {
+        let mut bytes = 0;
+        let rows = rows
+            .into_iter()
+            .inspect(|(key, value)| bytes += key.len() + value.as_deref().map_or(0, <[u8]>::len));
+        Self {
+            rows: rows.collect(),
+            bytes,
+        }
+    }
+}
+
 impl Batch {
     pub fn put(&mut self, key: impl AsRef<[u8]>, value: Vec<u8>) {
         self.set(Key::new(key.as_ref()), Some(value.into()));
