@@ -32,8 +32,7 @@ pub(crate) fn assign<S: Rows + ?Sized>(
 
 /// The data id of an inode, if it is a regular file.
 pub(crate) fn of_inode<R: Rows + ?Sized>(rows: &R, inode: InodeId) -> Result<Option<DataId>, StoreError> {
-    let row = InodeRow::get(rows, inode)?;
-    Ok(row.and_then(|row| row.data()))
+    Ok(InodeRow::inspect(rows, inode, InodeRow::data)?.flatten())
 }
 
 /// Data that is numbered like its inode needs no row that names the inode. This saves a row for

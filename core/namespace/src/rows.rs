@@ -234,6 +234,15 @@ pub struct Counters {
 impl InodeRow {
     /// Reads the row of an inode, and refuses one that no operation can have written.
     pub(crate) fn get<R: Rows + ?Sized>(rows: &R, inode: InodeId) -> Result<Option<Self>, StoreError> {
+        Self::inspect(rows, inode, Self::clone)
+    }
+
+    /// The same without a copy.
+    pub(crate) fn inspect<R: Rows + ?Sized, T>(
+        rows: &R,
+        inode: InodeId,
+        look: impl FnOnce(&Self) -> T,
+    ) -> Result<Option<T>, StoreError> {
         let key = keys::inode_array(inode);
         let Some(value) = rows.value(&key)? else {
             return Ok(None);
@@ -241,7 +250,7 @@ impl InodeRow {
         let row: &Self = store::decode_often(&key, &value)?;
         match row.flaw() {
             Some(flaw) => Err(StoreError::Broken(format!("inode {inode} {flaw}"))),
-            None => Ok(Some(row.clone())),
+            None => Ok(Some(look(row))),
         }
     }
 

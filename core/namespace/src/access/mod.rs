@@ -197,24 +197,36 @@ impl<'a, V: View> Checker<'a, V> {
     /// a path. A file that has had several names has no single path: only its own permissions
     /// protect it.
     fn barrier(&self, inode: InodeId) -> OpResult<Option<InodeId>> {
-        let Some(first) = self.view.row(inode)?.filter(|_| inode != InodeId::ROOT) else {
+        let first = self.view.inspect(inode, |row| (row.above(), self.owns(row)))?;
+        let Some((mut above, is_own)) = first.filter(|_| inode != InodeId::ROOT) else {
             return Ok(None);
         };
-        let mut above = first.above();
         let mut passed = None;
         for _ in 0..DEPTH_MAX {
             let Some(directory) = above else { return Ok(None) };
             self.climb();
-            let Some(Passage { row, posix_list }) = self.passage(directory)? else {
-                // Nobody knows any more whom it let through.
-                return Ok((!self.owns(&first)).then_some(directory));
+            let pass = |row: &InodeRow, posix_list: Option<XattrRow>| -> OpResult<_> {
+                let is_granted =
+                    row.guard == passed || self.view.granted(row, self.user)?.0.contains(Permissions::READ);
+                let is_open = is_granted && self.posix_with(row, posix_list.as_ref())?.execute;
+                Ok(is_open.then_some((row.guard, row.above())))
             };
-            let is_granted = row.guard == passed || self.view.granted(&row, self.user)?.0.contains(Permissions::READ);
-            if !is_granted || !self.posix_with(&row, posix_list.as_ref())?.execute {
+            let next = match self
+                .view
+                .inspect(directory, |row| pass(row, self.xattr(directory, row, ACCESS)?))?
+            {
+                Some(next) => next,
+                None => match self.view.removed(directory)? {
+                    Some(Passage { row, posix_list }) => pass(&row, posix_list),
+                    // Nobody knows any more whom it let through.
+                    None => return Ok((!is_own).then_some(directory)),
+                },
+            };
+            let Some((guard, parent)) = next? else {
                 return Ok(Some(directory));
-            }
-            passed = row.guard;
-            above = row.above().filter(|_| directory != InodeId::ROOT);
+            };
+            passed = guard;
+            above = parent.filter(|_| directory != InodeId::ROOT);
         }
         Ok(above)
     }

@@ -18,6 +18,11 @@ pub(crate) trait View {
     /// The inode as it is recorded, whoever holds it.
     fn row(&self, inode: InodeId) -> OpResult<Option<InodeRow>>;
 
+    /// Like [`Self::row`], without a copy.
+    fn inspect<T>(&self, inode: InodeId, look: impl FnOnce(&InodeRow) -> T) -> OpResult<Option<T>> {
+        Ok(self.row(inode)?.as_ref().map(look))
+    }
+
     fn has_protocol_37(&self) -> OpResult<bool> {
         Ok(false)
     }
@@ -56,6 +61,10 @@ impl<R: Rows + ?Sized> View for StoredView<'_, R> {
 
     fn row(&self, inode: InodeId) -> OpResult<Option<InodeRow>> {
         Ok(InodeRow::get(self.rows, inode)?)
+    }
+
+    fn inspect<T>(&self, inode: InodeId, look: impl FnOnce(&InodeRow) -> T) -> OpResult<Option<T>> {
+        Ok(InodeRow::inspect(self.rows, inode, look)?)
     }
 
     fn has_protocol_37(&self) -> OpResult<bool> {

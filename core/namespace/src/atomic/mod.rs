@@ -132,7 +132,7 @@ fn check_guard<S: Rows + ?Sized>(commit: &mut Commit<'_, '_, S>, guard: &Guard) 
         ),
     };
     // Before the check of access, which cannot tell where a removed inode was.
-    if InodeRow::get(commit.tx.rows, read.subject())?.is_none_or(|row| row.nlink == 0) {
+    if InodeRow::inspect(commit.tx.rows, read.subject(), |row| row.nlink == 0)?.unwrap_or(true) {
         return Err(failure.into());
     }
     match guard {

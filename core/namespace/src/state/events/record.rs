@@ -205,7 +205,7 @@ impl<S: Store> Applier<'_, S> {
                     NamespaceOp::CommitWrite { inode, commit } => {
                         commit.closes
                             && events.is_some_and(|events| events.records_writes)
-                            && InodeRow::get(&self.rows, *inode)?.is_some_and(|row| row.nlink > 0)
+                            && InodeRow::inspect(&self.rows, *inode, |row| row.nlink > 0)? == Some(true)
                     }
                     _ => describe_change(record.clone(), op, answer).is_some(),
                 });
