@@ -22,6 +22,8 @@ use parking_lot::Mutex;
 use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncUdpSocket, UdpPoller};
 
+use crate::socket::Socket;
+
 const WINDOW: Duration = Duration::from_millis(100);
 /// Initial packets per window that are always read, whoever sends them.
 const READ_AT_LEAST: usize = 100;
@@ -120,16 +122,16 @@ fn opening(packet: &[u8]) -> Option<Opening> {
 #[derive(derive_more::Debug)]
 #[debug("FilteredSocket({socket:?})")]
 pub(crate) struct FilteredSocket {
-    socket: Arc<dyn AsyncUdpSocket>,
+    socket: Arc<Socket>,
     /// One for each kind of [`Opening`], so that a flood of bare packets does not keep out callers
     /// that return with their token.
     admissions: Mutex<[Admission; 2]>,
 }
 
 impl FilteredSocket {
-    pub(crate) fn new(socket: Arc<dyn AsyncUdpSocket>) -> Self {
+    pub(crate) fn new(socket: Socket) -> Self {
         Self {
-            socket,
+            socket: Arc::new(socket),
             admissions: Mutex::new(std::array::from_fn(|_| Admission::new(Instant::now()))),
         }
     }

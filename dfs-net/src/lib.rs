@@ -33,6 +33,7 @@ mod renewal;
 mod runtime;
 mod server;
 mod shares;
+mod socket;
 mod transport;
 mod validity;
 mod writes;

@@ -12,13 +12,14 @@ use dfs_crypto::Credentials;
 use dfs_crypto::tls::{self, Guests};
 use parking_lot::Mutex;
 use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
-use quinn::{ClientConfig, Runtime, ServerConfig, TokioRuntime};
+use quinn::{ClientConfig, ServerConfig};
 
 use crate::error::NetError;
 use crate::initials::FilteredSocket;
 use crate::liveness::greeting::WatchSecret;
 use crate::refusals::Refusals;
 use crate::runtime::InlineRuntime;
+use crate::socket::Socket;
 use crate::transport::{self, Transports};
 use crate::validity::Validator;
 
@@ -82,7 +83,7 @@ impl Local {
         };
         // Nothing is accepted before `accept_connections`: a process that only sends requests must
         // not collect handshakes of strangers.
-        let socket = Arc::new(FilteredSocket::new(TokioRuntime.wrap_udp_socket(socket).map_err(fail)?));
+        let socket = Arc::new(FilteredSocket::new(Socket::new(socket).map_err(fail)?));
         let config = transport::endpoint_config();
         let sieved = Arc::clone(&socket) as _;
         let quic =

@@ -1,5 +1,5 @@
-//! The runtime that quinn gets: tokio's timers and sockets, with tasks that run on the thread that
-//! wakes them. So the thread that writes a request or an answer also sends it.
+//! The runtime that quinn gets: tokio's timers, with tasks that run on the thread that wakes them.
+//! So the thread that writes a request or an answer also sends it.
 
 use std::io;
 use std::pin::Pin;
@@ -7,6 +7,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime};
+
+use crate::socket::Socket;
 
 #[derive(Debug)]
 pub(crate) struct InlineRuntime;
@@ -21,7 +23,7 @@ impl Runtime for InlineRuntime {
     }
 
     fn wrap_udp_socket(&self, socket: std::net::UdpSocket) -> io::Result<Arc<dyn AsyncUdpSocket>> {
-        TokioRuntime.wrap_udp_socket(socket)
+        Ok(Arc::new(Socket::new(socket)?))
     }
 
     fn now(&self) -> Instant {

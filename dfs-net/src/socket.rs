@@ -1,0 +1,216 @@
+//! The UDP socket of an endpoint. It makes fewer system calls than quinn's own.
+//!
+//! Linux reports a datagram socket as writable after each datagram that it sends, which wakes the
+//! thread that waits for events. So this socket asks for those events only while its buffer is
+//! full. And a read that returns less than a whole batch has emptied the socket, so no further read
+//! has to find that out.
+
+use std::io::{self, IoSliceMut};
+use std::net::{SocketAddr, UdpSocket};
+use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use quinn::udp::{BATCH_SIZE, RecvMeta, Transmit, UdpSocketState};
+use quinn::{AsyncUdpSocket, UdpPoller};
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+
+use crate::boxed::BoxFuture;
+
+/// Pause before the next attempt to send, if the process has no descriptor to wait with.
+const FULL_PAUSE: Duration = Duration::from_millis(1);
+
+#[derive(Debug)]
+pub(crate) struct Socket {
+    readable: AsyncFd<UdpSocket>,
+    /// The interests of a descriptor are fixed, so connections that wait for room share a copy.
+    writable: Mutex<Weak<AsyncFd<UdpSocket>>>,
+    state: UdpSocketState,
+    /// A send has found the buffer full.
+    is_full: AtomicBool,
+}
+
+#[expect(deprecated, reason = "it is sound for a type that owns its descriptor")]
+fn register(socket: UdpSocket, interest: Interest) -> io::Result<AsyncFd<UdpSocket>> {
+    AsyncFd::with_interest(socket, interest)
+}
+
+impl Socket {
+    pub(crate) fn new(socket: UdpSocket) -> io::Result<Self> {
+        Ok(Self {
+            state: UdpSocketState::new((&socket).into())?,
+            readable: register(socket, Interest::READABLE)?,
+            writable: Mutex::default(),
+            is_full: AtomicBool::new(false),
+        })
+    }
+
+    fn share_writable(&self) -> io::Result<Arc<AsyncFd<UdpSocket>>> {
+        let mut shared = self.writable.lock();
+        if let Some(copy) = shared.upgrade() {
+            return Ok(copy);
+        }
+        let copy = Arc::new(register(self.readable.get_ref().try_clone()?, Interest::WRITABLE)?);
+        *shared = Arc::downgrade(&copy);
+        Ok(copy)
+    }
+
+    /// Fails only if the runtime has ended.
+    async fn wait_for_room(self: Arc<Self>) -> io::Result<()> {
+        match self.share_writable() {
+            Ok(copy) => drop(copy.writable().await?),
+            Err(error) if error.raw_os_error().is_some() => tokio::time::sleep(FULL_PAUSE).await,
+            Err(error) => return Err(error),
+        }
+        // That copy stays ready, so the next wait needs a new one.
+        *self.writable.lock() = Weak::new();
+        self.is_full.store(false, Ordering::Relaxed);
+        Ok(())
+    }
+}
+
+/// Lets one connection wait until the socket has room.
+#[derive(derive_more::Debug)]
+#[debug("Poller")]
+struct Poller {
+    socket: Arc<Socket>,
+    /// The lock only makes it `Sync`.
+    waiting: Mutex<Option<BoxFuture<'static, io::Result<()>>>>,
+}
+
+impl UdpPoller for Poller {
+    fn poll_writable(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let Self { socket, waiting } = self.get_mut();
+        let waiting = waiting.get_mut();
+        let outcome = if socket.is_full.load(Ordering::Relaxed) {
+            let room = waiting.get_or_insert_with(|| Box::pin(Arc::clone(socket).wait_for_room()));
+            ready!(room.as_mut().poll(context))
+        } else {
+            Ok(())
+        };
+        *waiting = None;
+        Poll::Ready(outcome)
+    }
+}
+
+impl AsyncUdpSocket for Socket {
+    fn create_io_poller(self: Arc<Self>) -> Pin<Box<dyn UdpPoller>> {
+        Box::pin(Poller {
+            socket: self,
+            waiting: Mutex::default(),
+        })
+    }
+
+    fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
+        // Every other error counts as a lost packet, and is not returned.
+        let sent = self.state.send(self.readable.get_ref().into(), transmit);
+        sent.inspect_err(|_| self.is_full.store(true, Ordering::Relaxed))
+    }
+
+    fn poll_recv(
+        &self,
+        context: &mut Context<'_>,
+        buffers: &mut [IoSliceMut<'_>],
+        received: &mut [RecvMeta],
+    ) -> Poll<io::Result<usize>> {
+        loop {
+            let mut event = ready!(self.readable.poll_read_ready(context))?;
+            match self.state.recv(self.readable.get_ref().into(), buffers, received) {
+                Ok(count) => {
+                    if count < buffers.len().min(BATCH_SIZE) {
+                        event.clear_ready();
+                    }
+                    return Poll::Ready(Ok(count));
+                }
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => event.clear_ready(),
+                // An error would end the endpoint, but it concerns one datagram.
+                Err(_) => {}
+            }
+        }
+    }
+
+    fn local_addr(&self) -> io::Result<SocketAddr> {
+        self.readable.get_ref().local_addr()
+    }
+
+    fn max_transmit_segments(&self) -> usize {
+        self.state.max_gso_segments()
+    }
+
+    fn max_receive_segments(&self) -> usize {
+        self.state.gro_segments()
+    }
+
+    fn may_fragment(&self) -> bool {
+        self.state.may_fragment()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::poll_fn;
+
+    use super::*;
+
+    fn bind() -> Arc<Socket> {
+        Arc::new(Socket::new(UdpSocket::bind("127.0.0.1:0").unwrap()).unwrap())
+    }
+
+    fn send(from: &Socket, to: &Socket, contents: &[u8]) {
+        let transmit = Transmit {
+            destination: to.local_addr().unwrap(),
+            ecn: None,
+            contents,
+            segment_size: None,
+            src_ip: None,
+        };
+        from.try_send(&transmit).unwrap();
+    }
+
+    /// The first byte of each datagram in one batch.
+    async fn receive(socket: &Socket) -> Vec<u8> {
+        let (mut bytes, mut received) = ([[0; 8]; BATCH_SIZE], [RecvMeta::default(); BATCH_SIZE]);
+        let mut buffers = bytes.each_mut().map(|it| IoSliceMut::new(it));
+        let batch = poll_fn(|context| socket.poll_recv(context, &mut buffers, &mut received));
+        let count = tokio::time::timeout(Duration::from_secs(10), batch).await.unwrap();
+        buffers[..count.unwrap()].iter().map(|buffer| buffer[0]).collect()
+    }
+
+    #[tokio::test]
+    async fn bursts_of_any_length_are_read_whole() {
+        let (sender, receiver) = (bind(), bind());
+        for length in [1, BATCH_SIZE - 1, BATCH_SIZE, 1, BATCH_SIZE + 1, 2 * BATCH_SIZE, 1] {
+            let (sent, mut read) = ((0..length as u8).collect::<Vec<_>>(), Vec::new());
+            for &number in &sent {
+                send(&sender, &receiver, &[number]);
+            }
+            while read.len() < length {
+                read.extend(receive(&receiver).await);
+            }
+            assert_eq!(read, sent);
+        }
+    }
+
+    #[tokio::test]
+    async fn every_connection_goes_on_when_a_full_socket_has_room() {
+        let socket = bind();
+        socket.is_full.store(true, Ordering::Relaxed);
+        let mut pollers = [(); 3].map(|()| Arc::clone(&socket).create_io_poller());
+        for poller in &mut pollers {
+            let first = poll_fn(|context| Poll::Ready(poller.as_mut().poll_writable(context))).await;
+            assert!(first.is_pending());
+        }
+        assert_eq!(socket.writable.lock().strong_count(), pollers.len());
+        for poller in &mut pollers {
+            let room = poll_fn(|context| poller.as_mut().poll_writable(context));
+            tokio::time::timeout(Duration::from_secs(10), room)
+                .await
+                .unwrap()
+                .unwrap();
+        }
+    }
+}
