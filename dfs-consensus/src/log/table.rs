@@ -162,7 +162,9 @@ impl Shared {
         index.evict();
         index.note_progress();
         drop(index);
-        self.wake_waiters();
+        // So a follower's answer leaves from this thread. Other requests may begin here too, so
+        // none may block until the log has written something.
+        dfs_tasks::inline::run_woken(|| self.wake_waiters());
     }
 
     /// Drops the entries up to `upto` and returns the files that hold no others.
