@@ -63,5 +63,5 @@ pub use peers::BetweenServers;
 pub use raft::RaftConsensus;
 pub use recovery::reset_for_rebuild;
 pub use replaced::RequiredIssues;
-pub use state_machine::{MachineError, RowSink, RowSource, Seal, StateMachine};
+pub use state_machine::{MachineError, RowSink, RowSource, Seal, SealRun, StateMachine};
 pub use types::MAX_COMMAND_SIZE_BYTES;

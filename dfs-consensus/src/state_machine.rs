@@ -31,4 +31,12 @@ pub type RowSource<'a> = dyn Iterator<Item = Result<(Vec<u8>, Vec<u8>), MachineE
 pub trait Seal: Send + Sync + 'static {
     fn seal(&self, aad: &[u8], plain: &[u8]) -> Result<Vec<u8>, MachineError>;
     fn open(&self, aad: &[u8], sealed: &[u8]) -> Result<Vec<u8>, MachineError>;
+
+    /// A cheaper way to seal up to so many records, whose contents and order are fixed.
+    fn run(&self, _count: u32) -> Result<Box<SealRun<'_>>, MachineError> {
+        Ok(Box::new(|aad, plain| self.seal(aad, plain)))
+    }
 }
+
+/// Seals the next record of a run.
+pub type SealRun<'a> = dyn FnMut(&[u8], &[u8]) -> Result<Vec<u8>, MachineError> + 'a;

@@ -34,5 +34,5 @@ pub use key::{FileKey, Kek, KeyBinding, MasterKey, MetaKey, RootKey, VolumeKey};
 pub use keyring::{Keks, Keyring};
 pub use lthash::LtHash;
 pub use nonce::NonceSource;
-pub use record::{NameHasher, RecordSealer};
+pub use record::{NameHasher, RecordRun, RecordSealer};
 pub use signature::{Signer, Verifier};

@@ -35,13 +35,16 @@ impl RecordSealer {
     }
 
     pub fn seal(&self, aad: &[u8], plain: &[u8]) -> Result<Vec<u8>> {
-        let nonce = self.nonces.take(1)?.iter().next().ok_or(CryptoError::Seal)?;
-        let mut out = Vec::with_capacity(plain.len() + RECORD_OVERHEAD_BYTES);
-        out.extend_from_slice(&nonce);
-        out.extend_from_slice(plain);
-        let tag = self.aead.seal(nonce, aad, &mut out[NONCE_SIZE_BYTES..])?;
-        out.extend_from_slice(&tag);
-        Ok(out)
+        self.run(1)?.seal(aad, plain)
+    }
+
+    /// Draws the nonces of `count` records with one system call. The records and their order must
+    /// be fixed already, because a clone of this machine goes on with the same nonces.
+    pub fn run(&self, count: u32) -> Result<RecordRun<'_, impl Iterator<Item = [u8; NONCE_SIZE_BYTES]>>> {
+        Ok(RecordRun {
+            aead: &self.aead,
+            nonces: self.nonces.take(count)?.iter(),
+        })
     }
 
     /// # Errors
@@ -57,6 +60,26 @@ impl RecordSealer {
             .open(nonce, aad, cipher, tag, &mut plain)
             .map_err(|_| CryptoError::RecordDoesNotOpen)?;
         Ok(plain)
+    }
+}
+
+/// Seals a limited number of records; see [`RecordSealer::run`].
+#[derive(derive_more::Debug)]
+#[debug("RecordRun(..)")]
+pub struct RecordRun<'a, N> {
+    aead: &'a Aead,
+    nonces: N,
+}
+
+impl<N: Iterator<Item = [u8; NONCE_SIZE_BYTES]>> RecordRun<'_, N> {
+    pub fn seal(&mut self, aad: &[u8], plain: &[u8]) -> Result<Vec<u8>> {
+        let nonce = self.nonces.next().ok_or(CryptoError::Seal)?;
+        let mut out = Vec::with_capacity(plain.len() + RECORD_OVERHEAD_BYTES);
+        out.extend_from_slice(&nonce);
+        out.extend_from_slice(plain);
+        let tag = self.aead.seal(nonce, aad, &mut out[NONCE_SIZE_BYTES..])?;
+        out.extend_from_slice(&tag);
+        Ok(out)
     }
 }
 
@@ -91,6 +114,17 @@ impl NameHasher {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_run_uses_each_nonce_once_and_ends_with_its_count() {
+        let sealer = RecordSealer::for_backups(&[7; 32]).unwrap();
+        let mut run = sealer.run(3).unwrap();
+        let sealed = [(); 3].map(|()| run.seal(b"key", b"value").unwrap());
+        let nonces: std::collections::BTreeSet<_> = sealed.iter().map(|it| &it[..NONCE_SIZE_BYTES]).collect();
+        assert_eq!(nonces.len(), 3);
+        assert!(sealed.iter().all(|it| sealer.open(b"key", it).unwrap() == b"value"));
+        assert!(run.seal(b"key", b"value").is_err());
+    }
 
     #[test]
     fn records_open_only_in_their_place() {

@@ -1,7 +1,7 @@
 //! The metadata key, as the store, the log and the namespace use it.
 
 use dfs_common::InodeId;
-use dfs_consensus::{MachineError, Seal};
+use dfs_consensus::{MachineError, Seal, SealRun};
 use dfs_crypto::{NameHasher, RecordSealer};
 use dfs_namespace::NameHash;
 
@@ -16,6 +16,11 @@ impl Seal for Sealer {
 
     fn open(&self, aad: &[u8], sealed: &[u8]) -> Result<Vec<u8>, MachineError> {
         Ok(self.0.open(aad, sealed)?)
+    }
+
+    fn run(&self, count: u32) -> Result<Box<SealRun<'_>>, MachineError> {
+        let mut run = self.0.run(count)?;
+        Ok(Box::new(move |aad, plain| Ok(run.seal(aad, plain)?)))
     }
 }
 

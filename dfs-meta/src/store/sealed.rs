@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use dfs_common::wire::meta::DiskRoom;
-use dfs_consensus::Seal;
+use dfs_consensus::{MachineError, Seal};
 use dfs_crypto::LtHash;
 use dfs_namespace::store::{Batch, Row, Rows, Store, StoreError, keys};
 use parking_lot::{Mutex, RwLock};
@@ -122,12 +122,12 @@ impl SledStore {
             .open(key, sealed)
             .map_err(|source| StoreError::Unsealable { source })
     }
+}
 
-    fn seal_value(&self, key: &[u8], plain: &[u8]) -> Result<Vec<u8>, StoreError> {
-        self.sealer.seal(key, plain).map_err(|source| StoreError::Backend {
-            doing: "sealing a row",
-            source,
-        })
+fn not_sealed(source: MachineError) -> StoreError {
+    StoreError::Backend {
+        doing: "sealing a row",
+        source,
     }
 }
 
@@ -169,8 +169,10 @@ impl Store for SledStore {
         let mut copied = writing.compaction.batch();
         let mut hash = writing.hash.clone();
         let stored = |key: &[u8]| current.tree()?.get(key).map_err(backend("reading a row"));
+        // The digest is one more row.
+        let mut seal = self.sealer.run(batch.len() as u32 + 1).map_err(not_sealed)?;
         let mut write = |key: &[u8], old: Option<&[u8]>, plain: Option<&[u8]>| {
-            let new = plain.map(|plain| self.seal_value(key, plain)).transpose()?;
+            let new = plain.map(|plain| seal(key, plain)).transpose().map_err(not_sealed)?;
             sum.replace(key, old, new.as_deref());
             if let Some(copied) = &mut copied {
                 copied.row(key, old, new.as_deref());
@@ -230,10 +232,10 @@ pub(super) struct Plain;
 
 #[cfg(test)]
 impl Seal for Plain {
-    fn seal(&self, _: &[u8], plain: &[u8]) -> Result<Vec<u8>, dfs_consensus::MachineError> {
+    fn seal(&self, _: &[u8], plain: &[u8]) -> Result<Vec<u8>, MachineError> {
         Ok(plain.to_vec())
     }
-    fn open(&self, _: &[u8], sealed: &[u8]) -> Result<Vec<u8>, dfs_consensus::MachineError> {
+    fn open(&self, _: &[u8], sealed: &[u8]) -> Result<Vec<u8>, MachineError> {
         Ok(sealed.to_vec())
     }
 }
