@@ -133,7 +133,7 @@ pub(super) fn find<R: Rows + ?Sized>(rows: &R, id: TokenId) -> Result<Option<Tok
             until: FOR_EVER,
             within: None,
         })),
-        _ => store::get(rows, &keys::token(id)),
+        _ => store::get_often(rows, &keys::token(id)),
     }
 }
 

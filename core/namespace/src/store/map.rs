@@ -178,13 +178,14 @@ impl Batch {
 
     /// Adds a later batch, whose rows replace earlier ones.
     pub fn append(&mut self, later: Self) {
-        if self.is_empty() {
-            *self = later;
-            return;
-        }
         self.bytes += later.bytes;
-        // `BTreeMap::append` would visit all rows that are already here.
-        self.rows.extend(later.rows);
+        // `BTreeMap::append` would visit the rows of the larger one too.
+        if later.len() <= self.len() {
+            return self.rows.extend(later.rows);
+        }
+        for (key, earlier) in std::mem::replace(&mut self.rows, later.rows) {
+            self.rows.entry(key).or_insert(earlier);
+        }
     }
 
     pub fn is_empty(&self) -> bool {
