@@ -92,6 +92,10 @@ fn above_floor(directory: &Path) -> io::Result<Option<u64>> {
     Ok(stat.f_bavail.saturating_mul(stat.f_frsize).checked_sub(floor))
 }
 
+/// A large file is synced in pieces of this size. The log's syncs wait for all that the disk has
+/// been given, and the checkpoint of two million chunks has 400 MB.
+const UNSYNCED_MAX_BYTES: usize = 4 << 20;
+
 fn sync_directory(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
@@ -138,8 +142,11 @@ impl Disk for RealDisk {
     fn replace(&self, name: &str, parts: &[&[u8]]) -> io::Result<()> {
         let temporary = self.path(&format!("{name}.tmp"));
         let mut file = self.files.with_room(|| File::create(&temporary))?;
-        for part in parts {
-            file.write_all(part)?;
+        for piece in parts.iter().flat_map(|part| part.chunks(UNSYNCED_MAX_BYTES)) {
+            file.write_all(piece)?;
+            if piece.len() == UNSYNCED_MAX_BYTES {
+                file.sync_data()?;
+            }
         }
         file.sync_all()?;
         std::fs::rename(&temporary, self.path(name))?;
@@ -264,4 +271,20 @@ fn write_all_at(file: &File, mut offset: u64, parts: &[&[u8]]) -> io::Result<()>
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_is_synced_in_pieces_is_whole() {
+        let directory = tempfile::tempdir().unwrap();
+        let disk = RealDisk::open(directory.path()).unwrap();
+        let long: Vec<u8> = (0..=250).cycle().take(2 * UNSYNCED_MAX_BYTES + 1).collect();
+        let parts: [&[u8]; 4] = [b"head", &long, b"", &long[..UNSYNCED_MAX_BYTES]];
+        disk.replace("checkpoint", &parts).unwrap();
+        let is_whole = disk.read_file("checkpoint").unwrap() == parts.concat();
+        assert!(is_whole);
+    }
 }
