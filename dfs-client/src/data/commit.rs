@@ -13,6 +13,7 @@ use dfs_file::attempt::CommitAttempt;
 use dfs_file::dirty::FLUSH_AGE_MS;
 use dfs_file::pending::{CommitReason, PendingChanges};
 use dfs_net::BoxFuture;
+use dfs_tasks::inline::{self, StartOutcome};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -43,8 +44,10 @@ impl Mount {
         self.flush_for(file, CommitReason::Close, deadline).await?;
         if file.inner.lock().unannounced() == PendingChanges::Writes {
             let (mount, file) = (Arc::clone(self), Arc::clone(file));
-            let announced = dfs_tasks::spawn(async move { mount.announce(&file).await });
-            if !self.session.is_leader_away() {
+            // For a held file this only queues a change, which is not worth a change of threads.
+            if let StartOutcome::Waiting(announced) = inline::start(async move { mount.announce(&file).await })
+                && !self.session.is_leader_away()
+            {
                 let _ = tokio::time::timeout(ANNOUNCE_PATIENCE, announced).await;
             }
         }
