@@ -1,10 +1,14 @@
 //! Signature Version 4, in a header, a query or a form.
 
+use std::num::NonZeroUsize;
+use std::sync::LazyLock;
 use std::time::{Duration, SystemTime};
 
 use aws_lc_rs::{digest, hmac};
 use hyper::HeaderMap;
 use hyper::header::{HeaderName, HeaderValue};
+use lru::LruCache;
+use parking_lot::Mutex;
 use percent_encoding::{percent_decode_str, percent_encode, utf8_percent_encode};
 use s3s::dto::{Timestamp, TimestampFormat};
 use s3s::{S3Result, s3_error};
@@ -18,6 +22,11 @@ const PAYLOAD: &str = "x-amz-content-sha256";
 /// Both as in S3.
 const SKEW_MAX: Duration = Duration::from_mins(15);
 const PRESIGNED_MAX_SECONDS: u64 = 7 * 86_400;
+
+/// Deriving a key takes five rounds of HMAC, and a caller signs with the same one all day.
+static SIGNING_KEYS: LazyLock<Mutex<LruCache<String, hmac::Key>>> =
+    LazyLock::new(|| Mutex::new(LruCache::new(SIGNING_KEYS_MAX)));
+const SIGNING_KEYS_MAX: NonZeroUsize = NonZeroUsize::new(1_024).unwrap();
 
 #[derive(Clone, Copy)]
 pub(crate) enum Service<'a> {
@@ -68,10 +77,16 @@ impl<'a> Credential<'a> {
 
     pub(crate) fn key(&self, secret: &str) -> hmac::Key {
         let key = |bytes: &[u8]| hmac::Key::new(hmac::HMAC_SHA256, bytes);
+        // A hash, so that the time of a search says nothing about a secret.
+        let name = sha256(format!("{}\n{}{secret}", self.scope.len(), self.scope).as_bytes());
+        if let Some(known) = SIGNING_KEYS.lock().get(&name) {
+            return known.clone();
+        }
         let first = key(format!("AWS4{secret}").as_bytes());
-        self.scope
-            .split('/')
-            .fold(first, |last, part| key(hmac::sign(&last, part.as_bytes()).as_ref()))
+        let parts = self.scope.split('/');
+        let derived = parts.fold(first, |last, part| key(hmac::sign(&last, part.as_bytes()).as_ref()));
+        SIGNING_KEYS.lock().put(name, derived.clone());
+        derived
     }
 
     /// Parses a time such as `20130524T000000Z`, which must be on the day of the scope.
@@ -279,6 +294,19 @@ mod tests {
         &X-Amz-Credential=AKIAIOSFODNN7EXAMPLE%2F20130524%2Fus-east-1%2Fs3%2Faws4_request&X-Amz-Expires=86400\
         &X-Amz-SignedHeaders=host&X-Amz-Signature=aeeed9bbccd4d02ee5c0109b86d86835f995330da4c265957d157751f604d404\n\
         host: examplebucket.s3.amazonaws.com";
+
+    #[test]
+    fn a_remembered_key_signs_only_for_its_own_secret_and_scope() {
+        let sign = |(scope, secret): (&str, &str)| {
+            let access_key = "same";
+            let key = Credential { access_key, scope }.key(secret);
+            hex::encode(hmac::sign(&key, b"text"))
+        };
+        let all = [("a/b", "cd"), ("a/b", "ce"), ("a/c", "cd"), ("a/bc", "d")];
+        let derived = all.map(sign);
+        assert_eq!(all.map(sign), derived);
+        assert_eq!(std::collections::BTreeSet::from(derived).len(), all.len());
+    }
 
     fn outcome(text: &str, age: u64) -> String {
         let (head, now) = (
