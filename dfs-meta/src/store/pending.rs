@@ -6,6 +6,7 @@
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
 use dfs_namespace::store::{Batch, Key, Value};
 
@@ -22,6 +23,17 @@ const MAX_BATCH_BYTES_WHILE_LOW: usize = 1 << 20;
 /// take.
 const MAX_ROWS: usize = 4 * MAX_BATCH_ROWS;
 const MAX_BYTES: usize = 32 << 20;
+
+/// When more than this percentage of that room is taken, commits slow down to the pace of the store
+/// below. Without that, one of them would wait for a whole batch, which can take seconds.
+pub(super) const PACED_ABOVE: usize = 60;
+
+/// Each further so many percent add the time that the store below needs for a commit. That time is
+/// only an estimate, and a compaction doubles it without warning.
+const PACE_STEP: u32 = 10;
+
+/// The longest pause, in case the estimate is far too high.
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// Rows in order of keys. `None`: the row is deleted.
 pub(super) type Changes = Vec<(Key, Option<Value>)>;
@@ -97,6 +109,12 @@ impl Pending {
         let rows: usize = self.batches.iter().map(|batch| batch.rows.len()).sum();
         let bytes: usize = self.batches.iter().map(|batch| batch.bytes).sum();
         (rows * 100).div_ceil(MAX_ROWS).max((bytes * 100).div_ceil(MAX_BYTES))
+    }
+
+    /// How long to delay a commit that the store below will take `writing` for.
+    pub(super) fn pause(&self, writing: Duration) -> Duration {
+        let excess = self.fullness().saturating_sub(PACED_ABOVE) as u32;
+        (writing.saturating_mul(excess) / PACE_STEP).min(PAUSE_MAX)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -264,5 +282,38 @@ mod tests {
         let value = |value: &[u8]| Some(Value::from(value.to_vec()));
         assert_eq!(found, [None, None, value(b"new"), value(b"new"), value(b"old")]);
         assert_eq!(pending.get(&Key::new(&1_u32.to_be_bytes())), Some(&None));
+    }
+
+    /// Commits follow each other as fast as their pauses allow. Returns the highest fullness.
+    fn flood(commit_rows: u32, estimate: Duration, row_time: Duration) -> usize {
+        let (mut pending, value) = (Pending::default(), Value::from(vec![0; 4 << 10]));
+        let (mut writing, mut highest) = (Duration::ZERO, 0);
+        for first in (0..20_000_u32).step_by(commit_rows as usize) {
+            writing += pending.pause(estimate * commit_rows);
+            if let Some(needed) = pending.batches.front().map(|it| row_time * it.rows.len() as u32)
+                && writing >= needed
+            {
+                writing -= needed;
+                pending.written();
+            }
+            let row = |number: u32| (Key::new(&number.to_be_bytes()), Some(value.clone()));
+            pending.append((first..first + commit_rows).map(row).collect(), |_| false);
+            highest = highest.max(pending.fullness());
+        }
+        highest
+    }
+
+    #[test]
+    fn pauses_keep_room_whatever_the_size_of_commits_and_with_a_low_estimate() {
+        let estimate = Duration::from_millis(2);
+        for commit_rows in [1, 10, 100] {
+            for slowdown in [1, 2] {
+                let highest = flood(commit_rows, estimate, estimate * slowdown);
+                assert!(
+                    (PACED_ABOVE..=100).contains(&highest),
+                    "{commit_rows} rows, {slowdown} times slower: {highest} %"
+                );
+            }
+        }
     }
 }

@@ -19,7 +19,7 @@ use dfs_tasks::inline::blocking;
 use dfs_tasks::{Throttle, tolerated};
 use parking_lot::{Condvar, Mutex, RwLock};
 
-use super::pending::Pending;
+use super::pending::{PACED_ABOVE, Pending};
 use super::read_cache::{Generation, ReadCache};
 use super::thread::{Builder, JoinHandle};
 use dfs_consensus::room::Room;
@@ -44,13 +44,6 @@ const REST_MAX: Duration = Duration::from_secs(20);
 /// For this many rows that are written, a compaction in progress takes one step. So it ends under
 /// load too.
 const ROWS_A_STEP: usize = 1_000;
-
-/// When more than this percentage of the room for waiting rows is taken, commits slow down to the
-/// pace of the store below. Without that, one of them would wait for a whole batch.
-const PACED_ABOVE: usize = 60;
-
-/// The longest pause of a commit that is paced.
-const PACE_MAX: Duration = Duration::from_millis(50);
 
 /// A store that commits to memory and writes to `S` in the background.
 pub struct WriteBack<S: Store> {
@@ -282,10 +275,10 @@ impl<S: Store> Shared<S> {
         }
     }
 
-    /// Waits as long as the store below needs for this many rows.
+    /// Delays a commit of this many rows, but not beyond the end of the batch that is being written.
     fn pace(&self, rows: usize) {
         let mut work = self.work.lock();
-        let pause = work.row_time.saturating_mul(rows as u32).min(PACE_MAX);
+        let pause = self.pending.read().pause(work.row_time.saturating_mul(rows as u32));
         self.changed.wait_for(&mut work, pause);
     }
 
