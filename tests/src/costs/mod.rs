@@ -10,10 +10,10 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use dfs_client::AdminClient;
 use dfs_common::wire::observe::{Answer, Question, Span, SpanKind};
-use dfs_common::{ErrorCode, NodeName, Role, SpanId, Trace};
+use dfs_common::{ErrorCode, NodeName, Role, RoutingVersion, SpanId, Trace};
 use dfs_crypto::Credentials;
 use dfs_tasks::recorder::{self, Reason};
 use tokio::time::sleep;
@@ -37,6 +37,8 @@ pub struct Counts {
     pub requests: usize,
     /// The longest series of traced requests in which each ends before the next begins.
     pub round_trips: usize,
+    /// Without changes of the routing table. A chain's rest begins and ends with one, so their
+    /// number depends on the pauses between operations.
     pub commands: usize,
     /// Of all metadata logs and storage nodes together.
     pub syncs: usize,
@@ -80,6 +82,8 @@ impl fmt::Display for Counts {
 struct Totals {
     metadata_requests: usize,
     commands: usize,
+    /// Each command that changes the routing table raises this by one.
+    routing: RoutingVersion,
     syncs: usize,
 }
 
@@ -116,7 +120,7 @@ impl Bench {
 
     /// Call it once for each work, in the order of [`Work::ALL`].
     pub async fn count(&self, work: Work) -> Result<Counts> {
-        let mut totals = self.totals()?;
+        let mut totals = self.totals().await?;
         let mut counts = Box::pin(self.count_run(work, 0, &mut totals)).await?;
         for number in 1..COUNTED_RUNS {
             counts = counts.merge(Box::pin(self.count_run(work, number, &mut totals)).await?);
@@ -132,8 +136,7 @@ impl Bench {
         };
         let end = number + 1;
         dfs_tasks::trace::serve(trace, Box::pin(self.user.perform(work, number..end))).await?;
-        sleep(PAGE_AGE).await;
-        let before = std::mem::replace(totals, self.totals()?);
+        let before = std::mem::replace(totals, self.totals().await?);
 
         let mut untraced = totals.metadata_requests - before.metadata_requests;
         let mut requests = Vec::new();
@@ -160,12 +163,25 @@ impl Bench {
             refusals: requests.iter().filter(is_refused).count(),
             // The gateway's calls are in another process. The servers' spans give an upper bound.
             round_trips: longest_series(if calls.is_empty() { requests } else { calls }),
-            commands: totals.commands - before.commands,
+            commands: totals.commands - before.commands - (totals.routing.0 - before.routing.0) as usize,
             syncs: totals.syncs - before.syncs,
         })
     }
 
-    fn totals(&self) -> Result<Totals> {
+    /// Fresh metrics, from a time in which the routing table has not changed.
+    async fn totals(&self) -> Result<Totals> {
+        loop {
+            let routing = self.admin.routing(RoutingVersion::default(), Duration::ZERO).await?;
+            let routing = routing.context("there is no routing table")?.version;
+            sleep(PAGE_AGE).await;
+            let totals = self.scrape()?;
+            if self.admin.routing(routing, Duration::ZERO).await?.is_none() {
+                return Ok(Totals { routing, ..totals });
+            }
+        }
+    }
+
+    fn scrape(&self) -> Result<Totals> {
         let mut totals = Totals::default();
         for process in &self.processes {
             if process.name.starts_with("meta") {
