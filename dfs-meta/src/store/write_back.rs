@@ -275,7 +275,7 @@ impl<S: Store> Shared<S> {
         }
     }
 
-    /// Delays a commit of this many rows, but not beyond the end of the batch that is being written.
+    /// Delays a commit of this many rows, at most until a batch is written.
     fn pace(&self, rows: usize) {
         let mut work = self.work.lock();
         let pause = self.pending.read().pause(work.row_time.saturating_mul(rows as u32));
