@@ -139,14 +139,16 @@ impl Transfer {
             tracing::warn!(%error, "this server cannot offer its snapshot to others");
         }
         // Each attempt begins with another server, since a liar may be slow on purpose.
-        for attempt in 0.. {
+        let mut attempts = 0;
+        loop {
             tokio::time::sleep(LOOK_EVERY).await;
             let mut offers = greetings.offers_after(progress.borrow().height);
             let all = offers.clone();
             offers.retain(|(_, offer)| all.iter().filter(|(_, other)| other == offer).count() >= WITNESSES);
-            let Some(&(from, offer)) = offers.get(attempt % offers.len().max(1)) else {
+            let Some(&(from, offer)) = offers.get(attempts % offers.len().max(1)) else {
                 continue;
             };
+            attempts += 1;
             let path = self.snapshots.temporary_path("receive");
             match self.fetch(from, offer, &path).await {
                 Ok(()) => {
