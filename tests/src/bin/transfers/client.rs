@@ -8,6 +8,7 @@ use std::time::SystemTime;
 use dfs_client::fs::{FileSystem, Transaction};
 use serde::{Deserialize, Serialize};
 
+use crate::bank::VOLUME;
 use crate::checker::{ACCOUNTS, Transfer, Version};
 
 /// A mistake that amounts to a broken transaction.
@@ -41,7 +42,7 @@ fn random() -> u64 {
 }
 
 fn path(account: usize) -> String {
-    format!("accounts/{account}")
+    format!("{VOLUME}/accounts/{account}")
 }
 
 /// Every third one is too long for the metadata, so that commits mix both kinds of files.
@@ -113,7 +114,7 @@ async fn transfer(
         tx = dfs.begin("transfer");
     }
     let [debit, credit] = transfer.after(id);
-    tx.write(format!("receipts/{id}"), content(&transfer)?).await?;
+    tx.write(format!("{VOLUME}/receipts/{id}"), content(&transfer)?).await?;
     tx.write(path(accounts[0]), content(&debit)?).await?;
     if bug == Some(Bug::Torn) {
         std::mem::replace(&mut tx, dfs.begin("transfer")).commit().await?;

@@ -1,12 +1,12 @@
-//! Random transfers between accounts while clients and servers are killed. Afterwards the history
-//! must be serializable, and have every acknowledged transfer.
+//! Several users make random transfers in one volume, while clients and servers are killed.
+//! Afterwards the history must be serializable, and have every acknowledged transfer.
 
 #![allow(clippy::print_stdout, reason = "it reports to a terminal")]
 
+mod bank;
 mod checker;
 mod client;
 
-use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
@@ -18,8 +18,9 @@ use clap::{Parser, ValueEnum};
 use dfs_tests::host_cluster::HostCluster;
 use dfs_tests::{DevCluster, interrupt};
 
-use self::checker::{ACCOUNTS, History, Version};
-use self::client::{Bug, Note};
+use self::bank::Bank;
+use self::checker::History;
+use self::client::Bug;
 
 /// The host of the first mount.
 const MOUNT_HOST: usize = 7;
@@ -98,9 +99,9 @@ fn play(arguments: &Arguments, bug: Option<Bug>) -> Result<History> {
     // Ten minutes of transfers do not fit into the memory that the servers of a test share.
     let cluster = DevCluster::up_on_disk();
     let (log, program) = (cluster.local().join("notes"), std::env::current_exe()?);
-    open_accounts(&cluster.mount)?;
-    let start = || Running::start(Command::new(&program), &cluster.config(), &log, bug);
-    let mut clients = (0..arguments.clients).map(|_| start()).collect::<Result<Vec<_>>>()?;
+    let bank = Bank::open(&cluster.mount, &cluster.local(), |arguments| cluster.admin(arguments))?;
+    let start = |client| Running::start(Command::new(&program), bank.config_of(client), &log, bug);
+    let mut clients = (0..arguments.clients).map(start).collect::<Result<Vec<_>>>()?;
     let (end, mut kills) = (Instant::now() + Duration::from_secs(arguments.seconds), [0; 3]);
     for round in 0_usize.. {
         sleep(Duration::from_secs(1));
@@ -110,7 +111,8 @@ fn play(arguments: &Arguments, bug: Option<Bug>) -> Result<History> {
         for client in &mut clients {
             ensure!(client.0.try_wait()?.is_none(), "a client has given up");
         }
-        clients[round * 7 % arguments.clients] = start()?;
+        let victim = round * 7 % arguments.clients;
+        clients[victim] = start(victim)?;
         kills[0] += 1;
         let (kind, server) = match round % 6 {
             1 => (1, cluster.leader()),
@@ -128,7 +130,7 @@ fn play(arguments: &Arguments, bug: Option<Bug>) -> Result<History> {
         "killed {} clients, {} leaders and {} storage nodes",
         kills[0], kills[1], kills[2]
     );
-    history(&cluster.mount, &log)
+    bank.history(&log)
 }
 
 /// Each cut comes while transfers are acknowledged, and takes the clients too.
@@ -137,14 +139,14 @@ fn cut_power(clients: usize, cuts: u64) -> Result<History> {
     let mut cluster = HostCluster::up(1, true);
     let (mount, log) = (cluster.mount_points().remove(0), cluster.scratch().join("notes"));
     let (program, servers): (_, Vec<_>) = (std::env::current_exe()?, (0..cluster.servers.len()).collect());
-    open_accounts(&mount)?;
+    let bank = Bank::open(&mount, cluster.scratch(), |arguments| cluster.admin(arguments))?;
     let noted = || fs::metadata(&log).map_or(0, |it| it.len());
     for cut in 0..cuts {
         let (before, began) = (noted(), Instant::now());
-        let start = |_| {
+        let start = |client| {
             Running::start(
                 cluster.hosts.program(MOUNT_HOST, &program),
-                &cluster.config(),
+                bank.config_of(client),
                 &log,
                 None,
             )
@@ -168,51 +170,5 @@ fn cut_power(clients: usize, cuts: u64) -> Result<History> {
     println!("cut the power of all servers {cuts} times");
     cluster.kill_mount(0);
     cluster.mount_again(0);
-    history(&mount, &log)
-}
-
-fn open_accounts(mount: &Path) -> Result<()> {
-    fs::create_dir(mount.join("accounts"))?;
-    fs::create_dir(mount.join("receipts"))?;
-    for account in 0..ACCOUNTS {
-        let path = mount.join(format!("accounts/{account}"));
-        fs::write(&path, serde_json::to_vec(&Version::FIRST)?)?;
-        File::open(path)?.sync_all()?;
-    }
-    Ok(())
-}
-
-fn history(mount: &Path, log: &Path) -> Result<History> {
-    let (accounts, receipts) = (mount.join("accounts"), mount.join("receipts"));
-    // A commit that a killed client has sent may still arrive.
-    let mut last = stored(&accounts, &receipts)?;
-    loop {
-        sleep(Duration::from_millis(500));
-        let now = stored(&accounts, &receipts)?;
-        if now == std::mem::replace(&mut last, now.clone()) {
-            break;
-        }
-    }
-    let notes = fs::read_to_string(log)?
-        .lines()
-        .map(serde_json::from_str::<Note>)
-        .collect::<Result<_, _>>()?;
-    Ok(History { notes, ..last })
-}
-
-fn stored(accounts: &Path, receipts: &Path) -> Result<History> {
-    let mut transfers = BTreeMap::new();
-    for entry in fs::read_dir(receipts)? {
-        let entry = entry?;
-        transfers.insert(
-            entry.file_name().to_string_lossy().parse()?,
-            serde_json::from_slice(&fs::read(entry.path())?)?,
-        );
-    }
-    let read = |account: usize| Ok(serde_json::from_slice(&fs::read(accounts.join(account.to_string()))?)?);
-    Ok(History {
-        transfers,
-        accounts: (0..ACCOUNTS).map(read).collect::<Result<_>>()?,
-        notes: Vec::new(),
-    })
+    bank.history(&log)
 }
