@@ -282,9 +282,8 @@ impl Keys {
         Ok(self.known.lock().ring.rewrap(binding, &file.key, directory.volume)?)
     }
 
-    /// Claims to the KEKs that this client has, in the order of their volumes. The inode that it
-    /// showed may be gone, so the oldest known directory comes first.
-    pub(crate) fn claims(&self) -> Vec<KeyClaim> {
+    /// The oldest known directory of each volume, which is the least likely to be removed.
+    fn oldest_directories(&self) -> BTreeMap<VolumeId, InodeId> {
         let mut oldest = BTreeMap::from([(VolumeId::DEFAULT, InodeId::ROOT)]);
         for (&inode, &volume) in self.volumes.lock().iter() {
             oldest
@@ -292,6 +291,13 @@ impl Keys {
                 .and_modify(|it| *it = inode.min(*it))
                 .or_insert(inode);
         }
+        oldest
+    }
+
+    /// Claims to the KEKs that this client has, in the order of their volumes. The inode that it
+    /// showed may be gone, so the oldest known directory comes first.
+    pub(crate) fn claims(&self) -> Vec<KeyClaim> {
+        let oldest = self.oldest_directories();
         let both = |&KekFetch { claim, .. }: &KekFetch| {
             let other = oldest.get(&claim.volume).filter(|&&inode| inode != claim.inode);
             other
@@ -423,31 +429,47 @@ impl Keys {
             let known = self.known.lock();
             (known.announced, known.fetched.clone())
         };
-        for (
-            volume,
-            KekFetch {
-                claim,
-                is_due,
-                revision,
-                ..
-            },
-        ) in all
+        for KekFetch {
+            claim,
+            is_due,
+            revision,
+            ..
+        } in all.into_values()
         {
             if revision < announced || is_due || claim.session != session {
                 let purpose = if is_due { KeyUse::Create } else { KeyUse::Open };
-                match self
-                    .fetch(&turn, KeyClaim { session, ..claim }, purpose, deadline)
-                    .await
-                {
-                    Err(error) if error.retry_class() == RetryClass::Fatal => self.set(volume, Keks::default(), None),
-                    outcome => outcome?,
-                }
+                self.fetch_again(&turn, KeyClaim { session, ..claim }, purpose, deadline)
+                    .await?;
             }
         }
         drop(turn);
         reported.await?;
         self.known.lock().followed = announced;
         Ok(())
+    }
+
+    /// The claim's inode may be gone, since transactions and gateways replace files. So the KEKs
+    /// are dropped only if a directory is refused too.
+    async fn fetch_again(
+        &self,
+        turn: &SemaphorePermit<'_>,
+        claim: KeyClaim,
+        purpose: KeyUse,
+        deadline: Instant,
+    ) -> Result<()> {
+        let is_refusal = |error: &Error| error.retry_class() == RetryClass::Fatal;
+        let mut outcome = self.fetch(turn, claim, purpose, deadline).await;
+        if outcome.as_ref().is_err_and(is_refusal)
+            && let Some(inode) = self.oldest_directories().remove(&claim.volume)
+            && inode != claim.inode
+        {
+            outcome = self.fetch(turn, KeyClaim { inode, ..claim }, purpose, deadline).await;
+        }
+        if outcome.as_ref().is_err_and(is_refusal) {
+            self.set(claim.volume, Keks::default(), None);
+            return Ok(());
+        }
+        outcome
     }
 
     pub(crate) async fn web_identity(&self, leader: &Leader, token: &str, deadline: Instant) -> Result<UserId> {

@@ -34,6 +34,29 @@ fn mounts_go_on_without_key_servers_and_new_ones_are_told_why_they_cannot() {
 }
 
 #[test]
+fn a_user_keeps_a_volumes_keys_when_the_first_file_that_was_read_is_gone() {
+    let mut cluster = DevCluster::up();
+    let credentials = cluster.add_user("alice", &[]);
+    let _ = cluster
+        .admin(&["volume", "create", "dfs:/work", "--owner", "alice"])
+        .expect_ok("volume create");
+    let (of_host, of_user) = (cluster.mount.join("work"), cluster.mount_as(&credentials).join("work"));
+    for name in ["first", "second"] {
+        fs::write(of_host.join(name), name).unwrap();
+    }
+    assert_eq!(fs::read_to_string(of_user.join("first")).unwrap(), "first");
+    fs::remove_file(of_user.join("first")).unwrap();
+    // A removed file can be shown until it is purged.
+    std::thread::sleep(std::time::Duration::from_secs(4));
+
+    // Any rotation makes every mount fetch all its keys again.
+    rotate(&cluster, "/");
+    cluster.kill("keys-1");
+    cluster.kill("keys-2");
+    assert_eq!(fs::read_to_string(of_user.join("second")).unwrap(), "second");
+}
+
+#[test]
 fn a_key_server_with_an_old_or_empty_disk_catches_up() {
     let cluster = DevCluster::up();
     let (nodes, old) = (cluster.data.join("nodes"), cluster.local().join("old"));
