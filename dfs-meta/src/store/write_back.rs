@@ -45,6 +45,9 @@ const REST_MAX: Duration = Duration::from_secs(20);
 /// load too.
 const ROWS_A_STEP: usize = 1_000;
 
+/// A commit that waits this long for the store below is logged.
+const LONG_WAIT: Duration = Duration::from_secs(1);
+
 /// A store that commits to memory and writes to `S` in the background.
 pub struct WriteBack<S: Store> {
     shared: Arc<Shared<S>>,
@@ -282,6 +285,20 @@ impl<S: Store> Shared<S> {
         self.changed.wait_for(&mut work, pause);
     }
 
+    /// Stops a commit until the buffer has room. Every change of the cluster may wait behind it.
+    fn wait_for_buffer(&self) -> Result<(), StoreError> {
+        let start = Instant::now();
+        self.wait_until(100)?;
+        let waited = start.elapsed();
+        if waited >= LONG_WAIT {
+            tracing::warn!(
+                ms = waited.as_millis() as u64,
+                "changes have waited for the metadata store; this server's disk or processors are too busy"
+            );
+        }
+        Ok(())
+    }
+
     /// Waits until no more than `percent` of the room for waiting rows is taken.
     fn wait_until(&self, percent: usize) -> Result<(), StoreError> {
         let mut work = self.work.lock();
@@ -358,7 +375,7 @@ impl<S: Store> Store for WriteBack<S> {
             return Ok(());
         }
         if self.shared.pending.read().fullness() > 100 {
-            self.shared.wait_until(100)?;
+            self.shared.wait_for_buffer()?;
         }
         let is_missing = |key: &Key| self.shared.read.gap_end(key).is_ok();
         let is_new = self.shared.pending.write().append(batch, is_missing);
@@ -373,7 +390,7 @@ impl<S: Store> Store for WriteBack<S> {
     fn pace(&self, next: &Batch) -> Result<(), StoreError> {
         let fullness = self.shared.pending.read().fullness();
         if fullness > 100 {
-            blocking(|| self.shared.wait_until(100))?;
+            blocking(|| self.shared.wait_for_buffer())?;
         } else if fullness > PACED_ABOVE {
             blocking(|| self.shared.pace(next.len()));
         }
