@@ -1,11 +1,12 @@
 //! Exports and imports snapshots of the state.
 //!
-//! An export shows the state at one position of the log, while further commands are applied. It
-//! reads one page of rows at a time under the lock that commits need, so commits and readers wait
-//! for one page at most. A commit meanwhile saves the old values of rows that the export has not
-//! reached yet (the shadow), and the export returns those. While an export runs, each such row
-//! costs one more read and one copy; at other times nothing. The shadow is bounded: if the cluster
-//! changes faster than its snapshot is written, the snapshot is abandoned.
+//! An export shows the state at one position of the log, while further commands are applied. A
+//! commit first saves the old values of rows that the export has not passed yet (the shadow). The
+//! export reads a page of rows without a lock, and then corrects it from the shadow. Under the lock,
+//! one page after the other would leave requests almost no time.
+//!
+//! While an export runs, each changed row costs one more read and one copy. The shadow is bounded:
+//! if the cluster changes faster than its snapshot is written, the snapshot is abandoned.
 
 use std::collections::BTreeMap;
 
@@ -14,11 +15,11 @@ use parking_lot::MutexGuard;
 
 use super::machine::{State, load};
 use super::rows::PAGE_ROWS;
-use super::shadow::{SHADOW_MAX_BYTES, Shadow};
+use super::shadow::Shadow;
 use super::trail::Audit;
 use crate::store::{Batch, Row, Store, StoreError, keys};
 
-/// Commits and readers wait while so many rows are read, which may have 4 KiB each.
+/// Rows in a page. Each may have 4 KiB.
 const EXPORTED_TOGETHER: usize = 128;
 
 /// Receives one exported row: key and value.
@@ -29,6 +30,8 @@ pub type Sink<'a, E> = dyn FnMut(&[u8], &[u8]) -> Result<(), E> + 'a;
 pub struct Export<'a, S: Store> {
     state: &'a State<S>,
     position: Option<Vec<u8>>,
+    /// The first key of the next page.
+    from: Vec<u8>,
     finished: bool,
     _only: MutexGuard<'a, ()>,
 }
@@ -52,42 +55,27 @@ impl<S: Store> Export<'_, S> {
     }
 
     fn read_page(&mut self) -> Result<Vec<Row>, StoreError> {
-        let mut cache = self.state.cache.write();
-        let Some(shadow) = &mut cache.shadow else {
-            return Err(StoreError::Broken(
-                "another state was installed during the snapshot".into(),
-            ));
+        let rows = self.state.store.scan(&self.from, &keys::END, EXPORTED_TOGETHER)?;
+        let (end, finished) = match rows.get(EXPORTED_TOGETHER - 1) {
+            Some((last, _)) => ([last, &[0][..]].concat(), false),
+            None => (keys::END.to_vec(), true),
         };
-        if shadow.overflowed {
-            return Err(StoreError::SnapshotTooSlow {
-                limit_bytes: SHADOW_MAX_BYTES,
-            });
-        }
-        let from = shadow.cursor.clone().map_or_else(Vec::new, |mut key| {
-            key.push(0);
-            key
-        });
-        let rows = self.state.store.scan(&from, &keys::END, EXPORTED_TOGETHER)?;
-        self.finished = rows.len() < EXPORTED_TOGETHER;
-        let end = match rows.last() {
-            Some((key, _)) if !self.finished => key.clone(),
-            _ => keys::END.to_vec(),
+        let saved = match &mut self.state.cache.write().shadow {
+            Some(shadow) => shadow.pass(&end)?,
+            None => {
+                return Err(StoreError::Broken(
+                    "another state was installed during the snapshot".into(),
+                ));
+            }
         };
+        (self.from, self.finished) = (end, finished);
         let mut page: BTreeMap<Vec<u8>, Vec<u8>> = rows.into_iter().collect();
-        let mut beyond = shadow.saved.split_off(&end);
-        if let Some(value) = beyond.remove(&end) {
-            shadow.saved.insert(end.clone(), value);
-        }
-        for (key, value) in std::mem::replace(&mut shadow.saved, beyond) {
-            shadow.saved_bytes = shadow
-                .saved_bytes
-                .saturating_sub(key.len() + value.as_ref().map_or(0, Vec::len));
+        for (key, value) in saved {
             match value {
                 Some(value) => page.insert(key, value),
                 None => page.remove(&key),
             };
         }
-        shadow.cursor = Some(end);
         page.remove(keys::POSITION.as_slice());
         if planted::is(Bug::SnapshotWithoutDedupe) {
             let answers = keys::answers(dfs_common::SessionId(0)).0[0];
@@ -113,6 +101,7 @@ impl<S: Store> State<S> {
         Ok(Export {
             state: self,
             position,
+            from: Vec::new(),
             finished: false,
             _only: only,
         })

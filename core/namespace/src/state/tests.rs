@@ -11,6 +11,7 @@ mod data_ids;
 mod decoded_rows;
 mod decoders;
 mod events;
+mod exports;
 mod file_keys;
 mod grants;
 mod health;
@@ -34,7 +35,7 @@ use dfs_common::wire::meta::{ChangeRequest, MAX_CHANGES_IN_FLIGHT};
 use dfs_common::wire::namespace::{NamespaceChange, NamespaceOp, NamespaceRead, SetAccess, StatFs};
 use dfs_common::{ClusterId, ErrorCode, HealthCode, InodeId, SequenceNumber, SessionId, codec};
 
-use super::{PAGE_ROWS, State};
+use super::State;
 use crate::command::{Command, CommandKind, HealthCommand, Outcome};
 use crate::store::{Batch, MemoryStore, Row, Store, StoreError, keys};
 use crate::testing::{Bench, CLUSTER, TestHash, create_op, export, name, script};
@@ -188,45 +189,6 @@ fn stores_that_are_not_ours_or_not_whole_are_refused() {
     for key in [keys::FORMAT, keys::COUNTERS, keys::ROUTING_HEAD] {
         assert!(matches!(open(store(&key), CLUSTER), Err(StoreError::Broken(_))));
     }
-}
-
-#[test]
-fn an_export_shows_one_position_while_commands_go_on() {
-    let mut bench = Bench::new();
-    let count = PAGE_ROWS + 500;
-    for n in 0..count {
-        bench.create(TOP, &format!("f{n}")).unwrap();
-    }
-    let expected = export(&bench.state);
-    let state = Arc::new(std::mem::replace(
-        &mut bench.state,
-        State::open(MemoryStore::default(), TestHash, CLUSTER).unwrap(),
-    ));
-    let mut export = state.begin_export().unwrap();
-    let mut rows = Vec::new();
-    let mut round = 0_u64;
-    loop {
-        // Between the pages, names are removed, added and changed.
-        let unlink = NamespaceOp::Unlink {
-            parent: TOP,
-            name: name(&format!("f{}", round * 7)),
-        };
-        for op in [unlink, create_op(TOP, &format!("new{round}"))] {
-            let request = bench.request(op);
-            let kind = CommandKind::Change(request);
-            let time = bench.now();
-            let done = state.apply(&[Command { time, kind }], b"later").unwrap();
-            assert!(matches!(done[0], Outcome::Change(Ok(_))), "{done:?}");
-        }
-        round += 1;
-        let page = export.next_page().unwrap();
-        if page.is_empty() {
-            break;
-        }
-        rows.extend(page);
-    }
-    assert!(round > 3);
-    assert_eq!((rows, export.position().map(<[u8]>::to_vec)), expected);
 }
 
 #[test]
