@@ -2,8 +2,8 @@
 //!
 //! An export shows the state at one position of the log, while further commands are applied. A
 //! commit first saves the old values of rows that the export has not passed yet (the shadow). The
-//! export reads a page of rows without a lock, and then corrects it from the shadow. Under the lock,
-//! one page after the other would leave requests almost no time.
+//! export reads a page of rows without a lock, and then corrects it from the shadow. Under the
+//! lock, one page after the other would leave requests almost no time.
 //!
 //! While an export runs, each changed row costs one more read and one copy. The shadow is bounded:
 //! if the cluster changes faster than its snapshot is written, the snapshot is abandoned.
