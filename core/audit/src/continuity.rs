@@ -65,6 +65,21 @@ impl<'a> Continuity<'a> {
         self.is_compared
     }
 
+    /// Like [`Self::read`], for a segment that is known to lead to `end`. Its records are hashed
+    /// only if a checkpoint is among them.
+    ///
+    /// # Errors
+    /// The first difference.
+    pub fn read_known(&mut self, segment: &Segment<'_>, end: Head) -> Result<Extent, Break> {
+        let records = segment.start.records()..=end.records();
+        let mut checkpoints = self.seen.into_iter().chain([self.next]);
+        if self.head.as_ref() != Some(&segment.start) || checkpoints.any(|it| records.contains(&it.records)) {
+            return self.read(segment);
+        }
+        self.head = Some(end);
+        Ok(Extent::Segment)
+    }
+
     /// # Errors
     /// The first difference.
     pub fn read(&mut self, segment: &Segment<'_>) -> Result<Extent, Break> {
@@ -123,9 +138,14 @@ mod tests {
         next: &Checkpoint,
     ) -> Result<(Option<Extent>, bool), Break> {
         let mut continuity = Continuity::new(seen, next)?;
+        let mut shortened = Continuity::new(seen, next)?;
         let mut reached = None;
         for segment in segments {
-            reached = Some(continuity.read(&Segment::read(segment).unwrap())?);
+            let segment = Segment::read(segment).unwrap();
+            let read = continuity.read(&segment);
+            assert_eq!(shortened.read_known(&segment, segment.end()), read);
+            assert_eq!(shortened.is_compared(), continuity.is_compared());
+            reached = Some(read?);
             if reached == Some(Extent::Checkpoint) {
                 break;
             }

@@ -39,9 +39,7 @@ impl Head {
 
     /// Adds a record, without a line break.
     pub fn push(&mut self, record: &str) {
-        let mut hasher = blake3::Hasher::new();
-        hasher.update(&self.chain).update(record.as_bytes());
-        self.chain = *hasher.finalize().as_bytes();
+        self.chain = blake3::hash(&[&self.chain, record.as_bytes()].concat()).into();
         let mut subtree: Hash = Sha256::new().chain_update([0]).chain_update(record).finalize().into();
         for _ in 0..self.records.trailing_ones() {
             if let Some(left) = self.peaks.pop() {

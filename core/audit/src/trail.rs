@@ -8,6 +8,7 @@ use std::fmt::Write;
 
 use crate::head::Head;
 use crate::malformed::ParseError;
+use crate::receipts::Receipts;
 use crate::record::Record;
 
 /// A segment is complete with this many bytes. The open one is written again with every batch of
@@ -61,6 +62,7 @@ pub struct Trail {
     line: String,
     has_new: bool,
     changes: Changes,
+    receipts: Receipts,
 }
 
 /// Segments to store, and then those to remove.
@@ -88,6 +90,7 @@ impl Trail {
             line: String::new(),
             has_new: false,
             changes: Changes::default(),
+            receipts: Receipts::default(),
         }
     }
 
@@ -117,6 +120,12 @@ impl Trail {
         self.number
     }
 
+    /// For the last segments that were completed since the trail was opened.
+    #[must_use]
+    pub const fn receipts(&self) -> &Receipts {
+        &self.receipts
+    }
+
     /// The segments that the next [`Trail::take_changes`] removes.
     #[must_use]
     pub const fn removed(&self) -> &std::ops::Range<u64> {
@@ -138,6 +147,7 @@ impl Trail {
         let next = self.head.to_bytes();
         self.start_bytes = next.len();
         let complete = std::mem::replace(&mut self.open, next);
+        self.receipts.add(self.number, &complete, &self.head);
         self.changes.written.push((self.number, complete));
         self.number += 1;
         let surplus = (self.number - self.oldest).saturating_sub(segments_max);

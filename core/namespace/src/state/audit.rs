@@ -1,6 +1,6 @@
 //! What the state answers about its audit trail.
 
-use dfs_audit::{Checkpoint, Continuity, Extent, Record, Segment};
+use dfs_audit::{Checkpoint, Continuity, Extent, Head, Record, Segment};
 use dfs_common::Timestamp;
 use dfs_common::wire::audit::{AUDIT_DAYS, AuditSettings};
 
@@ -87,15 +87,16 @@ impl<S: Store> State<S> {
         Ok(self.audit_checkpoint()?.map_or(0, |last| last.records) < records)
     }
 
-    /// Recomputes everything between two checkpoints. A server that has signed the first one may
-    /// sign the second one only if this returns `true`. If records in between have been removed,
-    /// the rest is checked.
+    /// Checks the stored records between two checkpoints. A server that has signed the first one
+    /// may sign the second one only if this returns `true`. If records in between have been
+    /// removed, the rest is checked.
     pub fn audit_continues(&self, signed: Option<&Checkpoint>, next: &Checkpoint) -> Result<bool, StoreError> {
         let signed = signed.filter(|signed| signed.records <= next.records);
         let mut number = self.audit_segment_of(signed.map_or(0, |signed| signed.records))?;
         let Ok(mut continuity) = Continuity::new(signed, next) else {
             return Ok(false);
         };
+        let receipts = self.applying.lock().0.receipts().clone();
         loop {
             let (first, segments) = self.audit_segments(Some(number))?;
             if first != number {
@@ -106,8 +107,16 @@ impl<S: Store> State<S> {
                 continuity.skip();
             }
             number = first + segments.len() as u64;
-            for segment in segments {
-                match continuity.read(&Segment::read(&segment)?) {
+            for (at, bytes) in segments.iter().enumerate() {
+                let following = segments.get(at + 1).and_then(|next| Head::split_from(next).ok());
+                let segment = Segment::read(bytes)?;
+                let read = match following {
+                    Some((end, _)) if receipts.confirm(first + at as u64, bytes, &end) => {
+                        continuity.read_known(&segment, end)
+                    }
+                    _ => continuity.read(&segment),
+                };
+                match read {
                     Ok(Extent::Segment) => {}
                     Ok(Extent::Checkpoint) => return Ok(true),
                     Err(_) => return Ok(false),

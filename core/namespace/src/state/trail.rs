@@ -1,7 +1,7 @@
 //! The audit trail: `apply` adds to it what each command did, and who asked for that. So all
 //! servers have the same records.
 
-use dfs_audit::{Actor, Changes, Checkpoint, Record, RecordedPlace, SEGMENT_BYTES, Trail};
+use dfs_audit::{Actor, Changes, Checkpoint, Receipts, Record, RecordedPlace, SEGMENT_BYTES, Trail};
 use dfs_common::wire::audit::AuditSettings;
 use dfs_common::wire::meta::ChangeRequest;
 use dfs_common::{ClusterId, NodeName, SessionId, Timestamp, User, UserId};
@@ -50,6 +50,10 @@ impl Audit {
     /// The segment that the next record goes to.
     pub(super) const fn segment(&self) -> u64 {
         self.trail.number()
+    }
+
+    pub(super) const fn receipts(&self) -> &Receipts {
+        self.trail.receipts()
     }
 
     /// The segments that this batch removes.
