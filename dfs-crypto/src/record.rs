@@ -99,15 +99,9 @@ impl NameHasher {
     /// A 16-byte hash of directory and name. Equal names in two directories have different hashes.
     #[must_use]
     pub fn hash(&self, parent: InodeId, name: &[u8]) -> [u8; 16] {
-        let mut hasher = blake3::Hasher::new_keyed(&self.key);
-        hasher.update(&parent.0.to_le_bytes()).update(name);
-        let mut hash = [0; 16];
-        let mut output = hasher.finalize_xof();
-        output.fill(&mut hash);
-        // Both contain the key.
-        hasher.zeroize();
-        output.zeroize();
-        hash
+        // In one piece: a `Hasher` has 2 KiB, which take longer to fill and wipe than the hash.
+        let whole = blake3::keyed_hash(&self.key, &[&parent.0.to_le_bytes(), name].concat());
+        std::array::from_fn(|at| whole.as_bytes()[at])
     }
 }
 
@@ -146,6 +140,17 @@ mod tests {
                 sealer.seal(b"row 7", b"secret").unwrap(),
                 "a nonce is used once"
             );
+        }
+    }
+
+    #[test]
+    fn name_hashes_are_those_of_stored_rows() {
+        for length in [1, 56, 57, 255] {
+            let (name, mut stored) = (vec![b'n'; length], [0; 16]);
+            let mut hasher = blake3::Hasher::new_keyed(&[1; 32]);
+            hasher.update(&[7, 0, 0, 0, 0, 0, 0, 0]).update(&name);
+            hasher.finalize_xof().fill(&mut stored);
+            assert_eq!(NameHasher::new([1; 32]).hash(InodeId(7), &name), stored);
         }
     }
 

@@ -243,15 +243,26 @@ impl InodeRow {
         inode: InodeId,
         look: impl FnOnce(&Self) -> T,
     ) -> Result<Option<T>, StoreError> {
-        let key = keys::inode_array(inode);
-        let Some(value) = rows.value(&key)? else {
-            return Ok(None);
-        };
-        let row: &Self = store::decode_often(&key, &value)?;
+        let value = Self::shared(rows, inode)?;
+        value.map(|value| Self::of(inode, &value).map(look)).transpose()
+    }
+
+    pub(crate) fn shared<R: Rows + ?Sized>(rows: &R, inode: InodeId) -> Result<Option<store::Value>, StoreError> {
+        rows.value(&keys::inode_array(inode))
+    }
+
+    /// The row in a value that [`Self::shared`] has returned.
+    pub(crate) fn of(inode: InodeId, value: &store::Value) -> Result<&Self, StoreError> {
+        let row: &Self = store::decode_often(b"i", value)?;
         match row.flaw() {
             Some(flaw) => Err(StoreError::Broken(format!("inode {inode} {flaw}"))),
-            None => Ok(Some(look(row))),
+            None => Ok(row),
         }
+    }
+
+    /// Programs can use a regular file without a name. Anything else without one is in the trash.
+    pub(crate) const fn is_usable(&self) -> bool {
+        self.nlink > 0 || matches!(self.body, Body::Regular { .. })
     }
 
     /// The value to store. Operations change rows that [`Self::get`] has checked, and validate what

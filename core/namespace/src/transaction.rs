@@ -31,35 +31,58 @@ pub(crate) struct SlotEntry {
 /// The inode for a request of `asker`, if it exists. Returns an obstacle if another session holds
 /// the inode, or if its length must be found first.
 pub(crate) fn get_inode<R: Rows + ?Sized>(rows: &R, asker: SessionId, inode: InodeId) -> OpResult<Option<InodeRow>> {
-    match get_listed(rows, asker, inode)? {
-        Some((_, Some(growing))) => Err(OpError::Obstructed(Obstacle::Growing(growing))),
-        found => Ok(found.map(|(row, _)| row)),
+    inspect_inode(rows, asker, inode, InodeRow::clone)
+}
+
+/// The same without a copy.
+pub(crate) fn inspect_inode<R: Rows + ?Sized, T>(
+    rows: &R,
+    asker: SessionId,
+    inode: InodeId,
+    look: impl FnOnce(&InodeRow) -> T,
+) -> OpResult<Option<T>> {
+    let Some(value) = InodeRow::shared(rows, inode)? else {
+        return Ok(None);
+    };
+    let row = InodeRow::of(inode, &value)?;
+    if !row.is_usable() {
+        return Ok(None);
+    }
+    match check_hold(rows, asker, inode, row)? {
+        Some(growing) => Err(OpError::Obstructed(Obstacle::Growing(growing))),
+        None => Ok(Some(look(row))),
     }
 }
 
-/// The same for a directory listing, which needs no exact lengths. If the length must still be
-/// found, that is returned beside the row.
+/// Like [`get_inode`] for a directory listing, which needs no exact lengths. If the length must
+/// still be found, that is returned beside the row.
 pub(crate) fn get_listed<R: Rows + ?Sized>(
     rows: &R,
     asker: SessionId,
     inode: InodeId,
 ) -> OpResult<Option<(InodeRow, Option<Growing>)>> {
-    let row = InodeRow::get(rows, inode)?;
-    // Programs can use a regular file without a name. Anything else without a name is in the trash.
-    let Some(row) = row.filter(|row| row.nlink > 0 || matches!(row.body, Body::Regular { .. })) else {
+    let Some(row) = InodeRow::get(rows, inode)?.filter(InodeRow::is_usable) else {
         return Ok(None);
     };
-    let mut left = None;
-    if let Some(hold) = row.hold
-        && (hold.session != asker || row.is_growing())
-    {
-        match (is_valid(rows, hold)?, hold.session == asker) {
-            (true, true) => {}
-            (true, false) => return Err(OpError::Obstructed(Obstacle::Held { inode, hold })),
-            (false, _) => left = row.left_growing(inode),
-        }
-    }
+    let left = check_hold(rows, asker, inode, &row)?;
     Ok(Some((row, left)))
+}
+
+/// Returns an obstacle if another session holds the inode, and what an ended hold has left growing.
+fn check_hold<R: Rows + ?Sized>(
+    rows: &R,
+    asker: SessionId,
+    inode: InodeId,
+    row: &InodeRow,
+) -> OpResult<Option<Growing>> {
+    let Some(hold) = row.hold.filter(|hold| hold.session != asker || row.is_growing()) else {
+        return Ok(None);
+    };
+    match (is_valid(rows, hold)?, hold.session == asker) {
+        (true, true) => Ok(None),
+        (true, false) => Err(OpError::Obstructed(Obstacle::Held { inode, hold })),
+        (false, _) => Ok(row.left_growing(inode)),
+    }
 }
 
 /// Whether the session is alive and still in that epoch.
@@ -75,12 +98,19 @@ pub(crate) fn need_inode<R: Rows + ?Sized>(rows: &R, asker: SessionId, inode: In
 
 /// The directory, or `ENOENT` if it was removed, or `ENOTDIR`.
 pub(crate) fn need_directory<R: Rows + ?Sized>(rows: &R, asker: SessionId, directory: InodeId) -> OpResult<InodeRow> {
-    let row = get_inode(rows, asker, directory)?.ok_or(Refusal::DirectoryGone(directory))?;
-    if row.is_directory() {
-        Ok(row)
-    } else {
-        Err(Refusal::NotDirectory(directory).into())
-    }
+    inspect_directory(rows, asker, directory, InodeRow::clone)
+}
+
+/// The same without a copy.
+pub(crate) fn inspect_directory<R: Rows + ?Sized, T>(
+    rows: &R,
+    asker: SessionId,
+    directory: InodeId,
+    look: impl FnOnce(&InodeRow) -> T,
+) -> OpResult<T> {
+    let found = inspect_inode(rows, asker, directory, |row| row.is_directory().then(|| look(row)))?;
+    let found = found.ok_or(Refusal::DirectoryGone(directory))?;
+    Ok(found.ok_or(Refusal::NotDirectory(directory))?)
 }
 
 /// The entry of a name, or the first free slot for it.

@@ -261,11 +261,14 @@ impl<V: View> Checker<'_, V> {
         let Some(inode) = self.view.find(parent, name)? else {
             return Ok(None);
         };
-        let (directory, row) = (self.view.inode(parent)?, self.view.inode(inode)?);
-        self.need_granted("remove or move names in", parent, &directory, needs)?;
-        if directory.mode & STICKY != 0 && !self.owns(&directory) && !self.owns(&row) {
-            return Err(self.not_permitted(Rule::Sticky));
-        }
+        let row = self.view.inode(inode)?;
+        self.view.check(parent, &|directory| {
+            self.need_granted("remove or move names in", parent, directory, needs)?;
+            if directory.mode & STICKY != 0 && !self.owns(directory) && !self.owns(&row) {
+                return Err(self.not_permitted(Rule::Sticky));
+            }
+            Ok(())
+        })?;
         self.need_granted("remove or move", inode, &row, needs)?;
         Ok(Some((inode, row)))
     }

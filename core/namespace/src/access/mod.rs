@@ -358,13 +358,14 @@ impl<'a, V: View> Checker<'a, V> {
 
     /// Checks both rules.
     fn need(&self, what: &str, inode: InodeId, posix: Option<fn(Rights) -> bool>, list: Permissions) -> OpResult<()> {
-        let row = self.view.inode(inode)?;
-        if let Some(allows) = posix
-            && !allows(self.posix(inode, &row)?)
-        {
-            return Err(self.denied(what, inode, Lack::Bits));
-        }
-        self.need_granted(what, inode, &row, list)
+        self.view.check(inode, &|row| {
+            if let Some(allows) = posix
+                && !allows(self.posix(inode, row)?)
+            {
+                return Err(self.denied(what, inode, Lack::Bits));
+            }
+            self.need_granted(what, inode, row, list)
+        })
     }
 
     fn need_granted(&self, what: &str, inode: InodeId, row: &InodeRow, list: Permissions) -> OpResult<()> {

@@ -5,15 +5,21 @@ use dfs_common::{AccessList, InodeId, Permissions, SessionId, TrashId, User, Val
 
 use crate::name_hash::NameHash;
 use crate::obstacle::OpResult;
+use crate::refusal::Refusal;
 use crate::removed::{self, Passage};
 use crate::rows::{InodeRow, TrashRow, XattrRow};
 use crate::store::{self, Rows, StoreError, keys};
-use crate::transaction::{need_directory, need_inode, probe};
+use crate::transaction::{inspect_directory, inspect_inode, need_inode, probe};
 
 pub(crate) trait View {
     /// The inode as the session may see it. If another session holds it, that is an obstacle: that
     /// session may have changed the permissions without reporting it yet.
     fn inode(&self, inode: InodeId) -> OpResult<InodeRow>;
+
+    /// Runs a check of [`Self::inode`], without a copy.
+    fn check(&self, inode: InodeId, check: &dyn Fn(&InodeRow) -> OpResult<()>) -> OpResult<()> {
+        check(&self.inode(inode)?)
+    }
 
     /// The inode as it is recorded, whoever holds it.
     fn row(&self, inode: InodeId) -> OpResult<Option<InodeRow>>;
@@ -59,6 +65,10 @@ impl<R: Rows + ?Sized> View for StoredView<'_, R> {
         need_inode(self.rows, self.session, inode)
     }
 
+    fn check(&self, inode: InodeId, check: &dyn Fn(&InodeRow) -> OpResult<()>) -> OpResult<()> {
+        inspect_inode(self.rows, self.session, inode, check)?.ok_or(Refusal::Gone(inode))?
+    }
+
     fn row(&self, inode: InodeId) -> OpResult<Option<InodeRow>> {
         Ok(InodeRow::get(self.rows, inode)?)
     }
@@ -76,7 +86,7 @@ impl<R: Rows + ?Sized> View for StoredView<'_, R> {
     }
 
     fn find(&self, parent: InodeId, name: &ValidName) -> OpResult<Option<InodeId>> {
-        need_directory(self.rows, self.session, parent)?;
+        inspect_directory(self.rows, self.session, parent, |_| ())?;
         self.entry(parent, name)
     }
 

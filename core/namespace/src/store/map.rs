@@ -1,6 +1,6 @@
 //! The traits of a store: an ordered map of rows with atomic batches.
 
-use std::collections::{BTreeMap, btree_map};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use dfs_common::cause::with_sources;
@@ -171,23 +171,6 @@ impl Batch {
         self.rows.insert(key, value);
     }
 
-    /// What this batch contains for a key: nothing, a deletion or a value.
-    pub fn get(&self, key: &Key) -> Option<&Option<Value>> {
-        self.rows.get(key)
-    }
-
-    /// Adds a later batch, whose rows replace earlier ones.
-    pub fn append(&mut self, later: Self) {
-        self.bytes += later.bytes;
-        // `BTreeMap::append` would visit the rows of the larger one too.
-        if later.len() <= self.len() {
-            return self.rows.extend(later.rows);
-        }
-        for (key, earlier) in std::mem::replace(&mut self.rows, later.rows) {
-            self.rows.entry(key).or_insert(earlier);
-        }
-    }
-
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }
@@ -204,10 +187,6 @@ impl Batch {
     /// The rows in order of keys.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
         self.rows.iter().map(|(key, value)| (&key[..], value.as_deref()))
-    }
-
-    pub fn range(&self, from: &[u8], to: &[u8]) -> btree_map::Range<'_, Key, Option<Value>> {
-        self.rows.range(Key::range(from, to))
     }
 
     pub fn into_rows(self) -> BTreeMap<Key, Option<Value>> {

@@ -1,11 +1,11 @@
 //! A store with uncommitted rows laid over it.
 //!
 //! Commands of one batch must see each other's rows, and a command that fails halfway must leave
-//! nothing. So there are two layers: one for the earlier commands of the batch, and one for the
-//! present command, which is kept or discarded as a whole.
+//! nothing. So a command writes in place, and notes what it replaces, until it is kept or discarded
+//! as a whole.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use dfs_common::InodeId;
 use rustc_hash::{FxBuildHasher, FxHashMap};
@@ -25,7 +25,7 @@ pub(crate) type Parents = FxHashMap<InodeId, InodeId>;
 /// A full cache of parents takes 9 MB, and is emptied.
 const PARENTS_MAX: usize = 1 << 18;
 
-/// Bounds of the rows that an overlay remembers.
+/// Bounds of the rows that an overlay remembers, unless it has written more than that.
 const READ_ROWS_MIN: usize = 56;
 const READ_ROWS_MAX: usize = 1_024;
 const READ_ROW_MAX_BYTES: usize = 1 << 10;
@@ -35,15 +35,73 @@ const READ_ROW_MAX_BYTES: usize = 1 << 10;
 /// that is added up.
 const STEPS_MAX: usize = 8_192;
 
-/// Reads through two layers of pending rows; see the module documentation.
+/// A row as it is now.
+#[derive(Clone, Debug)]
+struct Slot {
+    value: Option<Value>,
+    /// `None`: it was only read.
+    last_write: Option<Write>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Write {
+    command: u64,
+    /// Its place in that command's list of replaced rows.
+    index: usize,
+}
+
+#[derive(Debug)]
+struct Table {
+    /// All rows that were written, and those that were read lately. A change reads its session, its
+    /// user and the directories above it many times, and so does the next one.
+    slots: FxHashMap<Key, Slot>,
+    /// Rows that were read since the last ones were forgotten.
+    reads: usize,
+    /// The tags that were scanned. Most rows are never found that way, and need no order.
+    scanned: [bool; 256],
+    /// The keys with such a tag that were written.
+    order: BTreeSet<Key>,
+}
+
+fn tag(key: &[u8]) -> usize {
+    key.first().map_or(0, |&tag| tag.into())
+}
+
+impl Table {
+    fn remember(&mut self, key: Key, value: Option<Value>) {
+        if self.reads >= READ_ROWS_MAX.max(self.slots.len() / 2) {
+            self.slots.retain(|_, slot| slot.last_write.is_some());
+            self.reads = 0;
+        }
+        self.reads += 1;
+        let last_write = None;
+        self.slots.insert(key, Slot { value, last_write });
+    }
+
+    /// The written rows in `from..to`, in order of keys.
+    fn written(&mut self, from: &[u8], to: &[u8]) -> Vec<(&Key, &Option<Value>)> {
+        let tags = tag(from)..=tag(to.max(from));
+        if self.scanned[tags.clone()].contains(&false) {
+            let is_wanted = |(key, slot): &(&Key, &Slot)| slot.last_write.is_some() && tags.contains(&tag(key));
+            let wanted = self.slots.iter().filter(is_wanted);
+            self.order.extend(wanted.map(|(key, _)| key.clone()));
+            self.scanned[tags].fill(true);
+        }
+        let keys = self.order.range(Key::range(from, to));
+        keys.filter_map(|key| Some((key, &self.slots.get(key)?.value)))
+            .collect()
+    }
+}
+
+/// Reads through pending rows; see the module documentation.
 #[derive(Debug)]
 pub struct Overlay<'a, S: Rows + ?Sized> {
     base: &'a S,
-    /// Rows that were read lately, as they are now. A change reads its session, its user and the
-    /// directories above it many times, and so does the next one.
-    read: RefCell<FxHashMap<Key, Option<Value>>>,
-    kept: Batch,
-    current: Batch,
+    table: RefCell<Table>,
+    /// Counts the commands that were kept or discarded.
+    command: u64,
+    /// Each key that the present command has written, and what the table had for it before.
+    replaced: Vec<(Key, Option<Slot>)>,
     parents: Parents,
     /// Steps of the present command. Caches do not change the count, so all servers agree on it.
     steps: usize,
@@ -59,9 +117,14 @@ impl<'a, S: Rows + ?Sized> Overlay<'a, S> {
             parents,
             steps: 0,
             base,
-            read: RefCell::new(FxHashMap::with_capacity_and_hasher(READ_ROWS_MIN, FxBuildHasher)),
-            kept: Batch::default(),
-            current: Batch::default(),
+            table: RefCell::new(Table {
+                slots: FxHashMap::with_capacity_and_hasher(READ_ROWS_MIN, FxBuildHasher),
+                reads: 0,
+                scanned: [false; 256],
+                order: BTreeSet::new(),
+            }),
+            command: 0,
+            replaced: Vec::new(),
         }
     }
 
@@ -78,11 +141,21 @@ impl<'a, S: Rows + ?Sized> Overlay<'a, S> {
         if let Some(inode) = keys::inode_of(key) {
             self.parents.remove(&inode);
         }
-        let key = Key::new(key);
-        if let Some(read) = self.read.get_mut().get_mut(&key) {
-            read.clone_from(&value);
+        let (key, table) = (Key::new(key), self.table.get_mut());
+        let (command, index) = (self.command, self.replaced.len());
+        let last_write = Some(Write { command, index });
+        let before = match table.slots.get_mut(&key) {
+            Some(slot) if slot.last_write.is_some_and(|write| write.command == command) => {
+                slot.value = value;
+                return;
+            }
+            Some(slot) => Some(std::mem::replace(slot, Slot { value, last_write })),
+            None => table.slots.insert(key.clone(), Slot { value, last_write }),
+        };
+        if table.scanned[tag(&key)] && before.as_ref().is_none_or(|slot| slot.last_write.is_none()) {
+            table.order.insert(key.clone());
         }
-        self.current.set(key, value);
+        self.replaced.push((key, before));
     }
 
     pub(crate) const fn begin_command(&mut self) {
@@ -113,7 +186,7 @@ impl<'a, S: Rows + ?Sized> Overlay<'a, S> {
         if self.parents.len() >= PARENTS_MAX {
             self.parents.clear();
         }
-        if self.current.get(&Key::new(&keys::inode_array(directory))).is_none() {
+        if self.present_write(&Key::new(&keys::inode_array(directory))).is_none() {
             self.parents.insert(directory, parent);
         }
         Ok(parent)
@@ -124,49 +197,66 @@ impl<'a, S: Rows + ?Sized> Overlay<'a, S> {
         std::mem::take(&mut self.parents)
     }
 
-    /// Rows of this kind that the present command has written or deleted: their keys, and their
-    /// values before it and now.
+    /// Rows of this kind that the present command has written or deleted, in order of keys: their
+    /// keys, and their values before it and now.
     pub(crate) fn changed(&self, kind: u8) -> Result<Vec<RowChange>, StoreError> {
-        let (from, to) = ([kind], [kind + 1]);
-        let changed = self
-            .current
-            .range(&from, &to)
-            .map(|(key, after)| Ok((key.clone(), self.value_before(key)?, after.clone())));
-        changed.collect()
+        let mut changed = Vec::new();
+        for (key, before) in self.replaced.iter().filter(|(key, _)| key.first() == Some(&kind)) {
+            changed.push((key.clone(), self.value_of(key, before.as_ref())?, self.value(key)?));
+        }
+        changed.sort_unstable_by(|one, other| one.0.cmp(&other.0));
+        Ok(changed)
     }
 
-    /// Like [`Self::changed`], without reading anything.
-    pub(crate) fn changed_keys(&self, kind: u8) -> impl Iterator<Item = &Key> {
-        self.current.range(&[kind], &[kind + 1]).map(|(key, _)| key)
+    /// The keys that the present command has written or deleted, in the order of its first writes.
+    pub(crate) fn changed_keys(&self) -> impl Iterator<Item = &Key> {
+        self.replaced.iter().map(|(key, _)| key)
     }
 
     /// The value of a row before the present command.
     pub(crate) fn before(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        Ok(self.value_before(&Key::new(key))?.map(Value::into_bytes))
+        let value = match self.present_write(&Key::new(key)) {
+            Some(write) => self.value_of(key, self.replaced[write.index].1.as_ref()),
+            None => self.value(key),
+        };
+        Ok(value?.map(Value::into_bytes))
     }
 
-    fn value_before(&self, key: &Key) -> Result<Option<Value>, StoreError> {
-        match self.kept.get(key) {
-            Some(pending) => Ok(pending.clone()),
-            None => self.base.value(key),
-        }
+    fn present_write(&self, key: &Key) -> Option<Write> {
+        let write = self.table.borrow().slots.get(key)?.last_write;
+        write.filter(|write| write.command == self.command)
+    }
+
+    fn value_of(&self, key: &[u8], slot: Option<&Slot>) -> Result<Option<Value>, StoreError> {
+        slot.map_or_else(|| self.base.value(key), |slot| Ok(slot.value.clone()))
     }
 
     /// Keeps the rows of the present command, because it succeeded.
     pub fn keep(&mut self) {
-        self.kept.append(std::mem::take(&mut self.current));
+        self.replaced.clear();
+        self.command += 1;
     }
 
     /// Discards the rows of the present command, because it failed.
     pub fn discard(&mut self) {
-        for key in std::mem::take(&mut self.current).into_rows().keys() {
-            self.read.get_mut().remove(key);
+        let table = self.table.get_mut();
+        for (key, before) in self.replaced.drain(..) {
+            if let Some(kept) = before.filter(|slot| slot.last_write.is_some()) {
+                table.slots.insert(key, kept);
+            } else {
+                table.slots.remove(&key);
+                table.order.remove(&key);
+            }
         }
+        self.command += 1;
     }
 
     /// All kept rows, ready to commit.
-    pub fn into_batch(self) -> Batch {
-        self.kept
+    pub fn into_batch(mut self) -> Batch {
+        self.discard();
+        let slots = self.table.into_inner().slots.into_iter();
+        let written = slots.filter(|(_, slot)| slot.last_write.is_some());
+        written.map(|(key, slot)| (key, slot.value)).collect()
     }
 }
 
@@ -176,29 +266,23 @@ impl<S: Rows + ?Sized> Rows for Overlay<'_, S> {
     }
 
     fn value(&self, key: &[u8]) -> Result<Option<Value>, StoreError> {
-        let (key, mut read) = (Key::new(key), self.read.borrow_mut());
-        if let Some(row) = read.get(&key) {
-            return Ok(row.clone());
+        let (key, mut table) = (Key::new(key), self.table.borrow_mut());
+        if let Some(slot) = table.slots.get(&key) {
+            return Ok(slot.value.clone());
         }
-        let found = match self.current.get(&key) {
-            Some(pending) => pending.clone(),
-            None => self.value_before(&key)?,
-        };
+        let found = self.base.value(&key)?;
         if found.as_ref().is_none_or(|row| row.len() <= READ_ROW_MAX_BYTES) {
-            if read.len() >= READ_ROWS_MAX {
-                read.clear();
-            }
-            read.insert(key, found.clone());
+            table.remember(key, found.clone());
         }
         Ok(found)
     }
 
     fn scan(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Row>, StoreError> {
-        let mut pending = BTreeMap::new();
-        pending.extend(self.kept.range(from, to).chain(self.current.range(from, to)));
+        let mut table = self.table.borrow_mut();
+        let pending = table.written(from, to);
         // Reads enough rows of the base that `limit` are left even if every pending deletion
         // removes one.
-        let deleted = pending.values().filter(|value| value.is_none()).count();
+        let deleted = pending.iter().filter(|(_, value)| value.is_none()).count();
         let base = self.base.scan(from, to, limit.saturating_add(deleted))?;
         Ok(merge(base, pending, limit))
     }
@@ -226,80 +310,107 @@ pub fn merge<'p>(
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use proptest::prelude::*;
 
     use super::super::{MemoryStore, Store};
     use super::*;
 
+    /// A tag and one more byte.
+    fn key() -> impl Strategy<Value = Vec<u8>> {
+        (0_u8..4, 0_u8..6).prop_map(|(tag, rest)| vec![tag, rest])
+    }
+
     #[derive(Clone, Debug)]
     enum Step {
-        Put(u8, u8),
-        Delete(u8),
+        Put(Vec<u8>, u8),
+        Delete(Vec<u8>),
+        Read(Vec<u8>),
+        /// So many other rows that the remembered ones are forgotten.
+        ReadMany,
+        Scan(Vec<u8>, Vec<u8>, usize),
+        Changed(u8),
         Keep,
         Discard,
     }
 
     fn step() -> impl Strategy<Value = Step> {
         prop_oneof![
-            4 => (0_u8..24, any::<u8>()).prop_map(|(key, value)| Step::Put(key, value)),
-            3 => (0_u8..24).prop_map(Step::Delete),
-            1 => Just(Step::Keep),
-            1 => Just(Step::Discard),
+            40 => (key(), any::<u8>()).prop_map(|(key, value)| Step::Put(key, value)),
+            30 => key().prop_map(Step::Delete),
+            30 => key().prop_map(Step::Read),
+            1 => Just(Step::ReadMany),
+            15 => (key(), key(), 0_usize..12).prop_map(|(from, to, limit)| Step::Scan(from, to, limit)),
+            10 => (0_u8..4).prop_map(Step::Changed),
+            10 => Just(Step::Keep),
+            10 => Just(Step::Discard),
         ]
     }
 
     proptest! {
         #[test]
         fn reads_as_if_it_were_committed(
-            before in proptest::collection::vec((0_u8..24, any::<u8>()), 0..16),
-            steps in proptest::collection::vec(step(), 0..40),
-            from in 0_u8..24, to in 0_u8..26, limit in 0_usize..12,
+            before in proptest::collection::vec((key(), any::<u8>()), 0..16),
+            steps in proptest::collection::vec(step(), 0..80),
         ) {
             let store = MemoryStore::default();
             let mut batch = Batch::default();
             let mut kept = BTreeMap::new();
             for (key, value) in before {
-                batch.put(vec![key], vec![value]);
-                kept.insert(vec![key], vec![value]);
+                batch.put(&key, vec![value]);
+                kept.insert(key, vec![value]);
             }
             store.commit(batch).unwrap();
             let mut overlay = Overlay::new(&store);
-            let mut now = kept.clone();
+            let (mut now, mut written) = (kept.clone(), BTreeSet::new());
             for step in steps {
                 match step {
                     Step::Put(key, value) => {
-                        overlay.put(vec![key], vec![value]);
-                        now.insert(vec![key], vec![value]);
+                        overlay.put(&key, vec![value]);
+                        written.insert(key.clone());
+                        now.insert(key, vec![value]);
                     }
                     Step::Delete(key) => {
-                        overlay.delete(vec![key]);
-                        now.remove(&vec![key]);
+                        overlay.delete(&key);
+                        now.remove(&key);
+                        written.insert(key);
+                    }
+                    Step::Read(key) => {
+                        prop_assert_eq!(overlay.before(&key).unwrap(), kept.get(&key).cloned());
+                        prop_assert_eq!(overlay.get(&key).unwrap(), now.get(&key).cloned());
+                    }
+                    Step::ReadMany => {
+                        for number in 0..=READ_ROWS_MAX {
+                            overlay.get(&number.to_be_bytes()).unwrap();
+                        }
+                        prop_assert!(overlay.table.borrow().slots.len() <= READ_ROWS_MAX + 24);
+                    }
+                    Step::Scan(from, to, limit) => {
+                        let rows = now.clone().into_iter().filter(|(key, _)| *key >= from && *key < to);
+                        prop_assert_eq!(overlay.scan(&from, &to, limit).unwrap(), Vec::from_iter(rows.take(limit)));
+                    }
+                    Step::Changed(kind) => {
+                        let value = |rows: &BTreeMap<_, Vec<u8>>, key| rows.get(key).cloned().map(Value::from);
+                        let keys = written.iter().filter(|key| key[0] == kind);
+                        let expected = keys.map(|key| (Key::new(key), value(&kept, key), value(&now, key)));
+                        prop_assert_eq!(overlay.changed(kind).unwrap(), Vec::from_iter(expected));
+                        prop_assert_eq!(overlay.changed_keys().count(), written.len());
                     }
                     Step::Keep => {
                         overlay.keep();
-                        kept = now.clone();
+                        (kept, written) = (now.clone(), BTreeSet::new());
                     }
                     Step::Discard => {
                         overlay.discard();
-                        now = kept.clone();
+                        (now, written) = (kept.clone(), BTreeSet::new());
                     }
                 }
             }
-            let expected: Vec<Row> = now
-                .iter()
-                .filter(|(key, _)| **key >= vec![from] && **key < vec![to])
-                .take(limit)
-                .map(|(key, value)| (key.clone(), value.clone()))
-                .collect();
-            prop_assert_eq!(overlay.scan(&[from], &[to], limit).unwrap(), expected);
-            for key in 0..24 {
-                prop_assert_eq!(overlay.get(&[key]).unwrap(), now.get(&vec![key]).cloned());
-            }
-            overlay.keep();
+            prop_assert_eq!(overlay.scan(&[], &[255], 100).unwrap(), Vec::from_iter(now));
             let batch = overlay.into_batch();
             store.commit(batch).unwrap();
-            let all: BTreeMap<_, _> = store.scan(&[], &[255], 100).unwrap().into_iter().collect();
-            prop_assert_eq!(all, now);
+            prop_assert_eq!(store.scan(&[], &[255], 100).unwrap(), Vec::from_iter(kept));
         }
     }
 }

@@ -6,7 +6,7 @@ use super::catalog::Phase;
 use crate::command::Outcome;
 use crate::rows::InodeRow;
 use crate::state::applier::Applier;
-use crate::store::{self, Rows, Store, StoreError, keys};
+use crate::store::{self, Key, Rows, Store, StoreError, keys};
 use crate::volumes;
 
 /// Inodes, entries, extended attributes, access lists and inline blocks. Each key begins with an
@@ -47,7 +47,8 @@ impl<S: Store> Applier<'_, S> {
     pub(in crate::state) fn keep(&mut self) -> Result<(), StoreError> {
         let next_inode = self.snapshots.next_inode();
         if next_inode > InodeId(0) {
-            let changed = SAVED_KINDS.into_iter().flat_map(|kind| self.rows.changed_keys(kind));
+            let is_saved = |key: &&Key| key.first().is_some_and(|kind| SAVED_KINDS.contains(kind));
+            let changed = self.rows.changed_keys().filter(is_saved);
             let old: Vec<_> = changed.filter(|key| inode_in(key) < next_inode).cloned().collect();
             old.iter().try_for_each(|key| self.save(key))?;
         }
