@@ -7,6 +7,7 @@
 
 mod load;
 mod rule;
+mod stopwatch;
 
 use std::future::poll_fn;
 use std::net::IpAddr;
@@ -18,7 +19,6 @@ use std::time::{Duration, Instant};
 use dfs_common::config::Pacing;
 use dfs_common::{NodeName, Role, SessionId};
 use dfs_metrics::Count;
-use dfs_tasks::thread_time;
 use lru::LruCache;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -116,16 +116,16 @@ impl Queues {
             .with_rule(|rule, now| rule.charge(now, (client, class), cost));
     }
 
-    /// Runs `work`, and charges the processor time that it takes. Reading that clock is a system
-    /// call, so a client that is alone is not measured.
+    /// Runs `work`, and charges the processor time that it takes. A client that is alone is not
+    /// measured.
     pub(crate) async fn measure<F: Future>(&self, class: Class, mut work: Pin<&mut F>) -> F::Output {
         let is_measured = self.is_paced() && self.pacer.state.lock().0.is_contended();
         poll_fn(|context| {
-            let before = is_measured.then(thread_time);
-            let polled = work.as_mut().poll(context);
-            if let Some(before) = before {
-                self.charge(class, thread_time().saturating_sub(before));
+            if !is_measured {
+                return work.as_mut().poll(context);
             }
+            let (polled, time) = stopwatch::timed(|| work.as_mut().poll(context));
+            self.charge(class, time);
             polled
         })
         .await
