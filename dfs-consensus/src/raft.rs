@@ -156,7 +156,8 @@ impl RaftConsensus {
             ));
             this.spawn(beat(this.raft.clone(), this.leadership.clone()));
             this.spawn(propose_batches(this.raft.clone(), proposed));
-            this.spawn(relieve(this.raft.clone(), Arc::clone(&options.room)));
+            let place = this.members.range(..this.me).count();
+            this.spawn(relieve(this.raft.clone(), Arc::clone(&options.room), place));
             this.spawn(confirm_reads(this.raft.clone(), asked));
             Ok(this)
         })

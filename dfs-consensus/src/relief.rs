@@ -21,6 +21,24 @@ const USUAL_ENTRIES: u64 = 50_000;
 const WORTH_ENTRIES: u64 = 100;
 const AFTER_A_WHILE: Duration = Duration::from_secs(10);
 
+/// All servers have the same log, so their snapshots are due together. Each waits this many checks
+/// longer than the one before it, which leaves a quorum free for requests.
+const TURN_LOOKS: usize = 3;
+
+/// Delays the snapshots of the server with this place in the group.
+struct Turn {
+    place: usize,
+    due_looks: usize,
+}
+
+impl Turn {
+    /// Call this at each check.
+    const fn has_come(&mut self, is_due: bool) -> bool {
+        self.due_looks = if is_due { self.due_looks + 1 } else { 0 };
+        self.due_looks > self.place * TURN_LOOKS
+    }
+}
+
 /// Whether a snapshot is due on a disk with room, this many entries after the last one.
 fn is_due(entries: u64, room: &Room) -> bool {
     entries >= USUAL_ENTRIES && room.has_log_outgrown_snapshot()
@@ -28,8 +46,8 @@ fn is_due(entries: u64, room: &Room) -> bool {
 
 /// Makes snapshots when they are due. While the disk is nearly full, makes them early and keeps no
 /// log entries behind them. A server that falls behind meanwhile gets the snapshot.
-pub(super) async fn relieve(raft: Raft, room: Arc<Room>) {
-    let mut made = Instant::now();
+pub(super) async fn relieve(raft: Raft, room: Arc<Room>, place: usize) {
+    let (mut made, mut turn) = (Instant::now(), Turn { place, due_looks: 0 });
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         let (applied, snapshot, purged) = {
@@ -44,7 +62,7 @@ pub(super) async fn relieve(raft: Raft, room: Arc<Room>) {
             1
         };
         let (entries, is_low) = (applied.saturating_sub(snapshot), room.report().is_low());
-        let asked = if is_due(entries, &room) || (is_low && entries >= worth) {
+        let asked = if turn.has_come(is_due(entries, &room)) || (is_low && entries >= worth) {
             made = Instant::now();
             raft.trigger().snapshot().await
         } else if is_low && snapshot > purged {
@@ -61,6 +79,16 @@ pub(super) async fn relieve(raft: Raft, room: Arc<Room>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn servers_take_turns_at_each_snapshot() {
+        let mut turns = [0, 1, 2].map(|place| Turn { place, due_looks: 0 });
+        for _ in 0..2 {
+            let waits = turns.each_mut().map(|turn| (0..99).position(|_| turn.has_come(true)));
+            assert_eq!(waits, [0, TURN_LOOKS, 2 * TURN_LOOKS].map(Some));
+            assert!(turns.iter_mut().all(|turn| !turn.has_come(false)));
+        }
+    }
 
     #[test]
     fn a_larger_state_waits_for_a_longer_log() {

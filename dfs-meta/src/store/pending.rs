@@ -5,19 +5,22 @@
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dfs_common::wire::meta::DiskRoom;
 use dfs_namespace::store::{Batch, Key, Value};
 
 /// Rows in one merged batch: some seconds of heavy load.
 const MAX_BATCH_ROWS: usize = 32 << 10;
 
-/// Bytes of keys and values in one merged batch.
-const MAX_BATCH_BYTES: usize = 4 << 20;
-
-/// The same on a disk that is nearly full, where a batch must fit into the reserved room.
+/// Bytes of keys and values in one merged batch. It must fit into the room that the disk has in
+/// reserve, which is less on a small disk, and least on one that is nearly full.
+const MAX_BATCH_BYTES: usize = 8 << 20;
+const MAX_BATCH_BYTES_ON_SMALL_DISK: usize = 4 << 20;
 const MAX_BATCH_BYTES_WHILE_LOW: usize = 1 << 20;
+const SMALL_DISK_BYTES: u64 = 4 << 30;
 
 /// Rows and bytes that may wait. They bound the memory, and what a nearly full disk must still
 /// take.
@@ -95,8 +98,8 @@ impl MergedBatch {
 pub(super) struct Pending {
     /// Oldest first; the last one still accepts rows.
     batches: VecDeque<Arc<MergedBatch>>,
-    /// The disk of the store below is nearly full.
-    pub(super) is_disk_low: bool,
+    /// That of the store below, once it is known.
+    pub(super) disk: Option<DiskRoom>,
 }
 
 impl Pending {
@@ -134,10 +137,10 @@ impl Pending {
     /// The first rows from `from` to `to`, up to `limit` values and the deletions between them.
     pub(super) fn range(&self, from: &[u8], to: &[u8], limit: usize) -> Changes {
         let mut rows = Changes::new();
-        let cursors = self
-            .batches
-            .iter()
-            .map(|batch| batch.order.range(Key::range(from, to)).peekable());
+        let Range { start, end } = Key::range(from, to);
+        // A range with both ends would take two searches.
+        let keys = self.batches.iter().map(|batch| batch.order.range(&start..));
+        let cursors = keys.map(|keys| keys.take_while(|key| **key < end).peekable());
         let mut cursors: Vec<_> = cursors
             .filter_map(|mut cursor| cursor.peek().is_some().then_some(cursor))
             .collect();
@@ -181,13 +184,27 @@ impl Pending {
 
     /// Whether a commit may be written together with this batch.
     fn fits(&self, batch: &MergedBatch, commit: &Batch) -> bool {
-        let max_bytes = if self.is_disk_low {
-            MAX_BATCH_BYTES_WHILE_LOW
-        } else {
-            MAX_BATCH_BYTES
-        };
         batch.rows.is_empty()
-            || (batch.rows.len() + commit.len() <= MAX_BATCH_ROWS && batch.bytes + commit.bytes() <= max_bytes)
+            || (batch.rows.len() + commit.len() <= MAX_BATCH_ROWS
+                && batch.bytes + commit.bytes() <= self.max_batch_bytes())
+    }
+
+    fn max_batch_bytes(&self) -> usize {
+        match self.disk {
+            Some(disk) if disk.is_low() => MAX_BATCH_BYTES_WHILE_LOW,
+            Some(disk) if disk.total_bytes >= SMALL_DISK_BYTES => MAX_BATCH_BYTES,
+            _ => MAX_BATCH_BYTES_ON_SMALL_DISK,
+        }
+    }
+
+    /// How much room is left, in percent, in the batch after the one that is being written.
+    pub(super) fn room_in_next(&self) -> u32 {
+        let taken = match self.batches.get(1) {
+            _ if self.batches.len() > 2 => 100,
+            Some(next) => (next.rows.len() * 100 / MAX_BATCH_ROWS).max(next.bytes * 100 / self.max_batch_bytes()),
+            None => 0,
+        };
+        100_u32.saturating_sub(taken as u32)
     }
 
     /// The oldest batch, which does not change any more.
@@ -254,16 +271,35 @@ mod tests {
     }
 
     #[test]
-    fn batches_are_smaller_on_a_disk_that_is_nearly_full() {
-        for (is_disk_low, batches) in [(false, 1), (true, 3)] {
+    fn batches_are_smaller_on_a_disk_that_is_small_or_nearly_full() {
+        for (total_bytes, free_bytes, batches) in [(1 << 40, 1 << 39, 1), (1 << 30, 1 << 29, 2), (1 << 40, 1 << 20, 7)]
+        {
             let mut pending = Pending {
-                is_disk_low,
+                disk: Some(DiskRoom {
+                    total_bytes,
+                    free_bytes,
+                    kept_bytes: 32 << 20,
+                }),
                 ..Pending::default()
             };
-            for number in 0..30 {
+            for number in 0..70 {
                 pending.append(commit(number..number + 1, Some(&vec![0; 100 << 10])), |_| false);
             }
             assert_eq!(pending.len(), batches);
+        }
+    }
+
+    #[test]
+    fn the_room_in_the_next_batch_shrinks_with_its_rows_or_its_bytes() {
+        let quarter = MAX_BATCH_ROWS as u32 / 4;
+        for (rows, value) in [(quarter, vec![]), (1, vec![0; MAX_BATCH_BYTES_ON_SMALL_DISK / 4 - 4])] {
+            let mut pending = Pending::default();
+            pending.append(commit(0..1, Some(b"being written")), |_| false);
+            pending.oldest();
+            for (step, room) in (0..).zip([100, 75, 50, 25, 0, 0]) {
+                assert_eq!(pending.room_in_next(), room);
+                pending.append(commit(step * rows..(step + 1) * rows, Some(&value)), |_| false);
+            }
         }
     }
 

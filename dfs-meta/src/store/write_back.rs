@@ -41,6 +41,9 @@ const REST: u32 = 64;
 /// A replaced file is purged in a tenth of this time, so its rows are seldom written at all.
 const REST_MAX: Duration = Duration::from_secs(20);
 
+/// While the next batch is empty, the rests within a batch are this many times as long as usual.
+const STRETCH_MAX: u32 = 5;
+
 /// For this many rows that are written, a compaction in progress takes one step. So it ends under
 /// load too.
 const ROWS_A_STEP: usize = 1_000;
@@ -156,10 +159,9 @@ impl<S: Store> Shared<S> {
                 return;
             }
             let (start, mut throttle) = (Instant::now(), Throttle::begin());
+            let written = self.write_oldest(&mut || throttle.step(|time| self.rest(self.stretched(time))));
             let step = &mut || throttle.step(|time| self.rest(time));
-            let done = self
-                .write_oldest(step)
-                .and_then(|rows| Ok((rows, self.compact(rows, step)?)));
+            let done = written.and_then(|rows| Ok((rows, self.compact(rows, step)?)));
             let took = start.elapsed().saturating_sub(throttle.rested());
             let rows;
             match done {
@@ -182,6 +184,12 @@ impl<S: Store> Shared<S> {
         }
     }
 
+    /// A batch need not be written before the next one is full. The rests shrink until then, so the
+    /// work is spread over that time.
+    fn stretched(&self, rest: Duration) -> Duration {
+        rest * STRETCH_MAX * self.pending.read().room_in_next() / 100
+    }
+
     /// Pauses within a batch, unless the next one is full already. On a low disk, the room that was
     /// found for the batch may not last.
     fn rest(&self, time: Duration) {
@@ -197,7 +205,7 @@ impl<S: Store> Shared<S> {
     fn compact(&self, rows: usize, step: &mut dyn FnMut()) -> Result<bool, String> {
         for _ in 0..=rows / ROWS_A_STEP {
             let disk = self.room.report();
-            self.pending.write().is_disk_low = disk.is_low();
+            self.pending.write().disk = Some(disk);
             if !guarded(|| self.below.compact(disk))? {
                 return Ok(false);
             }
