@@ -4,7 +4,7 @@ use crate::checkpoint::Checkpoint;
 use crate::head::Head;
 use crate::trail::Segment;
 
-/// Reads a trail up to a checkpoint, and computes its hashes anew.
+/// Reads a trail up to a checkpoint, and checks its hashes.
 #[derive(Debug)]
 pub struct Continuity<'a> {
     seen: Option<&'a Checkpoint>,

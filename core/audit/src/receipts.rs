@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 use crate::head::{Hash, Head};
 
-/// 1 MiB, for 128 MiB of records. Older segments are computed again.
+/// About 1 MiB, for 128 MiB of records. Older segments are computed again.
 const RECEIPTS_MAX: usize = 32 << 10;
 
 /// A hash of each segment together with the head after it.
@@ -16,7 +16,7 @@ const RECEIPTS_MAX: usize = 32 << 10;
 #[debug("Receipts({} before {next})", hashes.len())]
 pub struct Receipts {
     /// Of consecutive segments, the last one first.
-    hashes: VecDeque<Hash>,
+    hashes: VecDeque<Option<Hash>>,
     /// The number of the segment after them.
     next: u64,
 }
@@ -28,10 +28,10 @@ fn hash(segment: &[u8], end: &Head) -> Hash {
 }
 
 impl Receipts {
-    /// `number` follows that of the last call.
-    pub(crate) fn add(&mut self, number: u64, segment: &[u8], end: &Head) {
+    /// `number` follows that of the last call. Without `end`, the segment gets no receipt.
+    pub(crate) fn add(&mut self, number: u64, segment: &[u8], end: Option<&Head>) {
         self.hashes.truncate(RECEIPTS_MAX - 1);
-        self.hashes.push_front(hash(segment, end));
+        self.hashes.push_front(end.map(|end| hash(segment, end)));
         self.next = number + 1;
     }
 
@@ -39,8 +39,8 @@ impl Receipts {
     #[must_use]
     pub fn confirm(&self, number: u64, segment: &[u8], end: &Head) -> bool {
         let age = self.next.checked_sub(number).and_then(|age| age.checked_sub(1));
-        let known = age.and_then(|age| self.hashes.get(age as usize));
-        known.is_some_and(|known| *known == hash(segment, end))
+        let known = age.and_then(|age| *self.hashes.get(age as usize)?);
+        known.is_some_and(|known| known == hash(segment, end))
     }
 }
 
@@ -50,6 +50,31 @@ mod tests {
 
     use crate::record::{Actor, Record};
     use crate::trail::{Segment, Trail};
+
+    #[test]
+    fn a_segment_whose_lines_are_not_its_records_is_not_confirmed() {
+        let record = |action| Record::new(Timestamp::default(), Actor::Group, SessionId(1), action);
+        let mut first = Trail::default();
+        first.push(&record("create"), u64::MAX);
+        let (_, mut unfinished) = first.take_changes().written.remove(0);
+        unfinished.pop();
+        for (mut trail, action) in [
+            (Trail::open(0, 0, unfinished).unwrap(), "create"),
+            (Trail::default(), "two\nlines"),
+            (Trail::default(), "return\r"),
+        ] {
+            trail.push(&record(action), u64::MAX);
+            while trail.number() < 2 {
+                trail.push(&record("create"), u64::MAX);
+            }
+            let written = trail.take_changes().written;
+            for (number, is_sound) in [(0, false), (1, true)] {
+                let (bytes, end) = (&written[number].1, Segment::read(&written[number + 1].1).unwrap().start);
+                assert_eq!(Segment::read(bytes).unwrap().end() == end, is_sound);
+                assert_eq!(trail.receipts().confirm(number as u64, bytes, &end), is_sound);
+            }
+        }
+    }
 
     #[test]
     fn only_the_written_bytes_with_their_own_end_are_confirmed() {

@@ -63,6 +63,8 @@ pub struct Trail {
     has_new: bool,
     changes: Changes,
     receipts: Receipts,
+    /// Each line of the open segment is known to be one record, as it was hashed.
+    is_plain: bool,
 }
 
 /// Segments to store, and then those to remove.
@@ -91,6 +93,7 @@ impl Trail {
             has_new: false,
             changes: Changes::default(),
             receipts: Receipts::default(),
+            is_plain: true,
         }
     }
 
@@ -105,6 +108,7 @@ impl Trail {
             head,
             open,
             start_bytes,
+            is_plain: false,
             ..Self::beginning(Head::default(), oldest, number)
         })
     }
@@ -139,6 +143,7 @@ impl Trail {
         // Writing to a string cannot fail.
         let _ = write!(self.line, "{record}");
         self.head.push(&self.line);
+        self.is_plain &= !self.line.contains('\n') && !self.line.ends_with('\r');
         self.open.extend_from_slice(self.line.as_bytes());
         self.open.push(b'\n');
         if self.open.len() - self.start_bytes < SEGMENT_BYTES {
@@ -147,7 +152,8 @@ impl Trail {
         let next = self.head.to_bytes();
         self.start_bytes = next.len();
         let complete = std::mem::replace(&mut self.open, next);
-        self.receipts.add(self.number, &complete, &self.head);
+        let end = std::mem::replace(&mut self.is_plain, true).then_some(&self.head);
+        self.receipts.add(self.number, &complete, end);
         self.changes.written.push((self.number, complete));
         self.number += 1;
         let surplus = (self.number - self.oldest).saturating_sub(segments_max);
