@@ -21,8 +21,8 @@ const USUAL_ENTRIES: u64 = 50_000;
 const WORTH_ENTRIES: u64 = 100;
 const AFTER_A_WHILE: Duration = Duration::from_secs(10);
 
-/// All servers have the same log, so their snapshots are due together. Each waits this many checks
-/// longer than the one before it, which leaves a quorum free for requests.
+/// All servers have the same log, so their snapshots would always be due together, and slow every
+/// quorum. Each waits this many checks longer than the one before it, so they drift apart.
 const TURN_LOOKS: usize = 3;
 
 /// Delays the snapshots of the server with this place in the group.

@@ -25,7 +25,8 @@ const SMALL_DISK_BYTES: u64 = 4 << 30;
 /// Rows and bytes that may wait. They bound the memory, and what a nearly full disk must still
 /// take.
 const MAX_ROWS: usize = 4 * MAX_BATCH_ROWS;
-const MAX_BYTES: usize = 32 << 20;
+const MAX_BYTES: usize = 8 * MAX_BATCH_BYTES;
+const MAX_BYTES_ON_SMALL_DISK: usize = 8 * MAX_BATCH_BYTES_ON_SMALL_DISK;
 
 /// When more than this percentage of that room is taken, commits slow down to the pace of the store
 /// below. Without that, one of them would wait for a whole batch, which can take seconds.
@@ -111,7 +112,12 @@ impl Pending {
     pub(super) fn fullness(&self) -> usize {
         let rows: usize = self.batches.iter().map(|batch| batch.rows.len()).sum();
         let bytes: usize = self.batches.iter().map(|batch| batch.bytes).sum();
-        (rows * 100).div_ceil(MAX_ROWS).max((bytes * 100).div_ceil(MAX_BYTES))
+        let max_bytes = if self.has_large_disk() {
+            MAX_BYTES
+        } else {
+            MAX_BYTES_ON_SMALL_DISK
+        };
+        (rows * 100).div_ceil(MAX_ROWS).max((bytes * 100).div_ceil(max_bytes))
     }
 
     /// How long to delay a commit that the store below will take `writing` for.
@@ -189,10 +195,14 @@ impl Pending {
                 && batch.bytes + commit.bytes() <= self.max_batch_bytes())
     }
 
+    fn has_large_disk(&self) -> bool {
+        self.disk.is_some_and(|disk| disk.total_bytes >= SMALL_DISK_BYTES)
+    }
+
     fn max_batch_bytes(&self) -> usize {
         match self.disk {
             Some(disk) if disk.is_low() => MAX_BATCH_BYTES_WHILE_LOW,
-            Some(disk) if disk.total_bytes >= SMALL_DISK_BYTES => MAX_BATCH_BYTES,
+            _ if self.has_large_disk() => MAX_BATCH_BYTES,
             _ => MAX_BATCH_BYTES_ON_SMALL_DISK,
         }
     }
@@ -286,6 +296,7 @@ mod tests {
                 pending.append(commit(number..number + 1, Some(&vec![0; 100 << 10])), |_| false);
             }
             assert_eq!(pending.len(), batches);
+            assert_eq!(pending.fullness(), if total_bytes < SMALL_DISK_BYTES { 22 } else { 11 });
         }
     }
 

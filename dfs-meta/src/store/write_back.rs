@@ -223,6 +223,7 @@ impl<S: Store> Shared<S> {
     /// Returns `false` if the thread must stop.
     fn wait_for_room(&self) -> bool {
         while !self.has_room() {
+            self.pending.write().disk = Some(self.room.report());
             let mut work = self.work.lock();
             if work.stop {
                 return false;
