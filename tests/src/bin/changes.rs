@@ -20,6 +20,10 @@ use dfs_tests::meters::{PAGE_AGE, Process, processor_time};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
+/// The allocator that `dfs` uses too.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Each file is created, renamed, given another mode, and removed when this many newer ones exist.
 const FILES_KEPT: u64 = 100;
 const CHANGES_PER_FILE: u64 = 4;
