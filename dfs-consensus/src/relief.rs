@@ -33,8 +33,8 @@ struct Turn {
 
 impl Turn {
     /// Call this at each check.
-    const fn has_come(&mut self, is_due: bool) -> bool {
-        self.due_looks = if is_due { self.due_looks + 1 } else { 0 };
+    fn has_come(&mut self, entries: u64, room: &Room) -> bool {
+        self.due_looks = if is_due(entries, room) { self.due_looks + 1 } else { 0 };
         self.due_looks > self.place * TURN_LOOKS
     }
 }
@@ -62,7 +62,7 @@ pub(super) async fn relieve(raft: Raft, room: Arc<Room>, place: usize) {
             1
         };
         let (entries, is_low) = (applied.saturating_sub(snapshot), room.report().is_low());
-        let asked = if turn.has_come(is_due(entries, &room)) || (is_low && entries >= worth) {
+        let asked = if turn.has_come(entries, &room) || (is_low && entries >= worth) {
             made = Instant::now();
             raft.trigger().snapshot().await
         } else if is_low && snapshot > purged {
@@ -82,11 +82,14 @@ mod tests {
 
     #[test]
     fn servers_take_turns_at_each_snapshot() {
+        let room = Room::open(std::path::Path::new("/nowhere"));
         let mut turns = [0, 1, 2].map(|place| Turn { place, due_looks: 0 });
         for _ in 0..2 {
-            let waits = turns.each_mut().map(|turn| (0..99).position(|_| turn.has_come(true)));
+            let waits = turns
+                .each_mut()
+                .map(|turn| (0..99).position(|_| turn.has_come(USUAL_ENTRIES, &room)));
             assert_eq!(waits, [0, TURN_LOOKS, 2 * TURN_LOOKS].map(Some));
-            assert!(turns.iter_mut().all(|turn| !turn.has_come(false)));
+            assert!(turns.iter_mut().all(|turn| !turn.has_come(0, &room)));
         }
     }
 
