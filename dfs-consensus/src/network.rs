@@ -116,6 +116,7 @@ pub(super) struct LinkFactory {
     pub(super) log: Log,
     pub(super) hearing: Arc<Mutex<QuorumWatch>>,
     pub(super) canvassed: EarlyVotes,
+    pub(super) snapshot_part_deadline: Duration,
     pub(crate) spares: Arc<Mutex<Spares>>,
 }
 
@@ -181,7 +182,7 @@ impl RaftNetworkFactory<TypeConfig> for LinkFactory {
 type CallError<E> = RPCError<u64, EmptyNode, E>;
 
 impl Link {
-    async fn ask<Q, R, E>(&self, kind: u8, request: &Q, option: &RPCOption) -> Result<R, CallError<E>>
+    async fn ask<Q, R, E>(&self, kind: u8, request: &Q, deadline: Duration) -> Result<R, CallError<E>>
     where
         Q: Serialize,
         R: DeserializeOwned,
@@ -189,10 +190,6 @@ impl Link {
     {
         let unreachable = |error: dfs_common::Error| RPCError::Unreachable(Unreachable::new(&error));
         let body = dfs_common::codec::encode(request).map_err(unreachable)?;
-        let deadline = match kind {
-            KIND_APPEND => Duration::from_millis(HEARTBEAT_INTERVAL_MS),
-            _ => option.hard_ttl(),
-        };
         let ahead = (kind == KIND_VOTE).then(|| self.network.canvassed.lock().remove(&self.to));
         let answer = match ahead.flatten() {
             Some((asked, answer)) if asked == body => answer,
@@ -253,7 +250,7 @@ impl RaftNetwork<TypeConfig> for Link {
     async fn append_entries(
         &mut self,
         mut rpc: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<AppendEntriesResponse<u64>, CallError<RaftError<u64>>> {
         self.may_speak()?;
         // A leader whose own disk hangs cannot acknowledge anything. If it falls silent, the others
@@ -270,7 +267,8 @@ impl RaftNetwork<TypeConfig> for Link {
         }
         rpc.leader_commit = self.commit_to_send(rpc.leader_commit);
         let (sent, asked) = (BootInstant::now(), Instant::now());
-        let mut answer = self.ask(KIND_APPEND, &rpc, &option).await?;
+        let deadline = Duration::from_millis(HEARTBEAT_INTERVAL_MS);
+        let mut answer = self.ask(KIND_APPEND, &rpc, deadline).await?;
         if rpc.entries.is_empty() {
             self.network.hearing.lock().answered_heartbeat(self.to, asked);
         }
@@ -303,7 +301,12 @@ impl RaftNetwork<TypeConfig> for Link {
         option: RPCOption,
     ) -> Result<InstallSnapshotResponse<u64>, CallError<RaftError<u64, InstallSnapshotError>>> {
         self.may_speak()?;
-        let answer: InstallSnapshotResponse<u64> = self.ask(KIND_SNAPSHOT_PART, &rpc, &option).await?;
+        let deadline = if rpc.done {
+            option.hard_ttl()
+        } else {
+            self.network.snapshot_part_deadline
+        };
+        let answer: InstallSnapshotResponse<u64> = self.ask(KIND_SNAPSHOT_PART, &rpc, deadline).await?;
         let vote = disowned(answer.vote, rpc.vote);
         Ok(InstallSnapshotResponse { vote })
     }
@@ -313,7 +316,7 @@ impl RaftNetwork<TypeConfig> for Link {
         rpc: VoteRequest<u64>,
         option: RPCOption,
     ) -> Result<VoteResponse<u64>, CallError<RaftError<u64>>> {
-        let mut answer: VoteResponse<u64> = self.ask(KIND_VOTE, &rpc, &option).await?;
+        let mut answer: VoteResponse<u64> = self.ask(KIND_VOTE, &rpc, option.hard_ttl()).await?;
         answer.vote = disowned(answer.vote, rpc.vote);
         Ok(answer)
     }

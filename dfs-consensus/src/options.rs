@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use dfs_common::wire::keys::LogMark;
 use dfs_common::{ClusterId, MetaId};
@@ -21,9 +22,10 @@ use super::state_machine::Seal;
 /// Size of one part of a snapshot in transfer.
 const SNAPSHOT_PART_BYTES: u64 = 512 << 10;
 
-/// Deadline for one part of a snapshot. The last one includes verifying and importing the whole
-/// snapshot.
-const SNAPSHOT_PART_DEADLINE_MS: u64 = 60_000;
+/// Deadline for the last part of a snapshot, whose answer comes when the whole snapshot has been
+/// verified and imported. That takes as long as the state is large, and sending it again would only
+/// delay it. The connection ends the wait if the server is gone.
+const SNAPSHOT_IMPORT_DEADLINE_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// The settings of a server in the group.
 pub struct RaftOptions {
@@ -49,6 +51,8 @@ pub struct RaftOptions {
     /// Entries kept behind a snapshot, so that a server that was away for a moment gets entries
     /// instead of a snapshot.
     pub keep_behind_snapshot: u64,
+    /// Deadline for each part of a snapshot but the last.
+    pub snapshot_part_deadline: Duration,
 }
 
 impl std::fmt::Debug for RaftOptions {
@@ -83,6 +87,7 @@ impl RaftOptions {
             segment_size_bytes: 16 << 20,
             snapshot_every: 1_000_000,
             keep_behind_snapshot: 10_000,
+            snapshot_part_deadline: Duration::from_mins(1),
         }
     }
 
@@ -110,7 +115,7 @@ pub(super) fn raft_config(options: &RaftOptions) -> Result<Config, ConsensusErro
         heartbeat_interval: HEARTBEAT_INTERVAL_MS,
         election_timeout_min: ELECTION_TIMEOUT_MIN_MS,
         election_timeout_max: ELECTION_TIMEOUT_MAX_MS,
-        install_snapshot_timeout: SNAPSHOT_PART_DEADLINE_MS,
+        install_snapshot_timeout: SNAPSHOT_IMPORT_DEADLINE_MS,
         snapshot_max_chunk_size: SNAPSHOT_PART_BYTES,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(options.snapshot_every),
         max_in_snapshot_log_to_keep: options.keep_behind_snapshot,

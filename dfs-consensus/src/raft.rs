@@ -110,6 +110,7 @@ impl RaftConsensus {
                 log: log.clone(),
                 hearing: hearing.clone(),
                 canvassed: Arc::default(),
+                snapshot_part_deadline: options.snapshot_part_deadline,
                 spares: Arc::new(Mutex::new(Spares::new(members.len()))),
             };
             let canvassed = Arc::clone(&network.canvassed);

@@ -10,7 +10,7 @@ use dfs_common::MetaId;
 use super::snapshot::Snapshots;
 use super::*;
 use crate::room::Room;
-use harness::{CLUSTER, Cluster, DEADLINE, ToySeal, eventually};
+use harness::{CLUSTER, Cluster, DEADLINE, SNAPSHOT_PART_DEADLINE, ToySeal, eventually};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn elects_orders_and_survives_its_leader() {
@@ -94,6 +94,30 @@ async fn one_that_is_far_behind_or_lost_its_state_gets_a_snapshot() {
     assert!((1..=2).contains(&snapshots), "{snapshots}");
     let segments = std::fs::read_dir(cluster.path(leader).join("log")).unwrap().count();
     assert!(segments < 10, "{segments}");
+    cluster.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_snapshot_is_not_sent_again_because_its_import_takes_long() {
+    let mut cluster = Cluster::new(40, 5).await;
+    cluster.propose("first").await;
+    cluster.same_everywhere(1).await;
+    cluster.nobody_joins().await;
+    let leader = cluster.leader().await.me();
+    let behind = (1..=3).map(MetaId).find(|id| *id != leader).unwrap();
+    cluster.stop(behind).await;
+    // These fit into one part.
+    for number in 0..100 {
+        cluster.propose(&format!("{number}")).await;
+    }
+    let purged = || cluster.server(leader).status().purged_index.filter(|&index| index > 20);
+    eventually("a purge", purged).await;
+    let machine = Arc::clone(&cluster.machines[&behind]);
+    machine.0.lock().next_import_takes = SNAPSHOT_PART_DEADLINE * 3 / 2;
+    cluster.start(behind, false).await.unwrap();
+    cluster.same_everywhere(101).await;
+    assert!(machine.0.lock().next_import_takes.is_zero(), "nothing was imported");
+    assert_eq!(*cluster.router.late_parts.lock(), 0);
     cluster.close().await;
 }
 

@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use dfs_common::{ClusterId, ErrorCode, MetaId};
 use parking_lot::Mutex;
 
+use crate::network::KIND_SNAPSHOT_PART;
 use crate::room::Room;
 use crate::{
     Consensus, ConsensusError, MachineError, RaftConsensus, RaftOptions, RowSink, RowSource, Seal, StateMachine,
@@ -17,6 +18,7 @@ use crate::{
 
 pub(super) const CLUSTER: ClusterId = ClusterId([7; 16]);
 pub(super) const DEADLINE: Duration = Duration::from_secs(5);
+pub(super) const SNAPSHOT_PART_DEADLINE: Duration = Duration::from_secs(2);
 
 /// Not a cipher. It binds the bytes to the associated data, so that a mix-up is noticed.
 pub(crate) struct ToySeal;
@@ -49,6 +51,7 @@ pub(super) struct ToyMachine(pub(super) Mutex<Toy>);
 #[derive(Clone, Default)]
 pub(super) struct Toy {
     pub(super) fails_next_export: bool,
+    pub(super) next_import_takes: Duration,
     commands: Vec<Vec<u8>>,
     position: Option<Vec<u8>>,
 }
@@ -82,14 +85,16 @@ impl StateMachine for ToyMachine {
     }
 
     fn import(&self, rows: &mut RowSource<'_>, position: &[u8]) -> Result<(), MachineError> {
+        let takes = self.0.lock().next_import_takes;
+        std::thread::sleep(takes);
         let mut commands = Vec::new();
         for row in rows {
             commands.push(row?.1);
         }
         *self.0.lock() = Toy {
-            fails_next_export: false,
             commands,
             position: Some(position.to_vec()),
+            ..Toy::default()
         };
         Ok(())
     }
@@ -102,6 +107,8 @@ pub(super) struct Router {
     pub(super) cut: Mutex<BTreeSet<(MetaId, MetaId)>>,
     /// A server whose requests are lost, while its answers arrive.
     pub(super) questions_lost: Mutex<Option<MetaId>>,
+    /// Parts of snapshots that were not answered within their deadlines.
+    pub(super) late_parts: Mutex<usize>,
 }
 
 struct Wire {
@@ -120,6 +127,7 @@ impl Transport for Wire {
         }
         let answer = tokio::time::timeout(deadline, server.handle(self.from, kind, &body))
             .await
+            .inspect_err(|_| *router.late_parts.lock() += usize::from(kind == KIND_SNAPSHOT_PART))
             .map_err(|_| ErrorCode::Timeout)??;
         if router.cut.lock().contains(&(to, self.from)) {
             return Err(away());
@@ -176,6 +184,7 @@ impl Cluster {
         options.segment_size_bytes = 64 << 10;
         options.snapshot_every = self.snapshot_every;
         options.keep_behind_snapshot = self.keep;
+        options.snapshot_part_deadline = SNAPSHOT_PART_DEADLINE;
         let wire = Arc::new(Wire {
             from: id,
             router: self.router.clone(),
