@@ -59,6 +59,7 @@ pub use engine::{Consensus, ConsensusStatus, Endorser, Leadership, SelfReport, S
 pub use error::{ConsensusError, LogError};
 pub use network::{Transport, is_bulk};
 pub use options::RaftOptions;
+pub use patience::very_patiently;
 pub use peers::BetweenServers;
 pub use raft::RaftConsensus;
 pub use recovery::reset_for_rebuild;

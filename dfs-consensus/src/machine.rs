@@ -287,8 +287,8 @@ impl Export for Throttled<'_> {
     }
 }
 
-/// A slow export may be overtaken by changes or by an import. Raft stops if a snapshot fails, so
-/// there is a second attempt at full speed.
+/// A slow export may be overtaken by an import. Raft stops if a snapshot fails, so there is a
+/// second attempt at full speed.
 pub(super) fn build_gently(
     snapshots: &Snapshots,
     machine: &dyn StateMachine,

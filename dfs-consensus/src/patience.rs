@@ -25,7 +25,7 @@ pub(super) fn patiently<T>(call: DiskCall, attempt: impl FnMut() -> io::Result<T
 }
 
 /// Retries a call of background work.
-pub(super) fn very_patiently<T>(call: DiskCall, attempt: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+pub fn very_patiently<T>(call: DiskCall, attempt: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     within(LONG, call, attempt)
 }
 

@@ -11,6 +11,7 @@ mod digest;
 mod pending;
 mod read_cache;
 mod sealed;
+mod spill;
 #[cfg(test)]
 mod state_tests;
 mod thread;

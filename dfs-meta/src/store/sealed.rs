@@ -12,12 +12,13 @@ use std::time::Instant;
 use dfs_common::wire::meta::DiskRoom;
 use dfs_consensus::{MachineError, Seal};
 use dfs_crypto::LtHash;
-use dfs_namespace::store::{Batch, Row, Rows, Store, StoreError, keys};
+use dfs_namespace::store::{Batch, Row, Rows, Spill, Store, StoreError, keys};
 use parking_lot::{Mutex, RwLock};
 
 use super::compaction::Compaction;
 use super::database::{Database, Sum, backend};
 use super::digest::{self, DIGEST_KEY, StateDigest};
+use super::spill::SpillFile;
 use super::writes::Writes;
 
 /// More than the lengths and the seal that a row has in a redo record.
@@ -223,6 +224,10 @@ impl Store for SledStore {
             compaction.left_behind(before, Instant::now());
         }
         Ok(compaction.is_under_way())
+    }
+
+    fn spill(&self) -> Box<dyn Spill + '_> {
+        Box::new(SpillFile::new(&self.directory, &*self.sealer))
     }
 }
 

@@ -16,7 +16,7 @@ const TOP: InodeId = InodeId::ROOT;
 
 /// Replaces the real sealer: it hides every byte and binds the value to its key.
 #[derive(Debug)]
-struct TestSealer;
+pub(super) struct TestSealer;
 
 fn mask(associated: &[u8], data: &[u8]) -> Vec<u8> {
     let mut stream = vec![0; data.len()];

@@ -14,13 +14,14 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use dfs_namespace::store::{Batch, Key, Row, Rows, Store, StoreError, Value, merge};
+use dfs_namespace::store::{Batch, Key, Row, Rows, Spill, Store, StoreError, Value, merge};
 use dfs_tasks::inline::blocking;
 use dfs_tasks::{Throttle, tolerated};
 use parking_lot::{Condvar, Mutex, RwLock};
 
 use super::pending::{PACED_ABOVE, Pending};
 use super::read_cache::{Generation, ReadCache};
+use super::spill::WithinRoom;
 use super::thread::{Builder, JoinHandle};
 use dfs_consensus::room::Room;
 
@@ -411,6 +412,10 @@ impl<S: Store> Store for WriteBack<S> {
         self.shared.below.clear()?;
         self.shared.read.forget_all();
         Ok(())
+    }
+
+    fn spill(&self) -> Box<dyn Spill + '_> {
+        Box::new(WithinRoom(self.shared.below.spill(), &self.shared.room))
     }
 }
 

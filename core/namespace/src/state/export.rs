@@ -5,22 +5,27 @@
 //! export reads a page of rows without a lock, and then corrects it from the shadow. Under the
 //! lock, one page after the other would leave requests almost no time.
 //!
-//! While an export runs, each changed row costs one more read and one copy. The shadow is bounded:
-//! if the cluster changes faster than its snapshot is written, the snapshot is abandoned.
-
-use std::collections::BTreeMap;
+//! While an export runs, each changed row costs one more read and one copy. The export moves a
+//! large shadow to the store's temporary room, so it ends however much changes meanwhile.
 
 use dfs_common::planted::{self, Bug};
 use parking_lot::MutexGuard;
 
 use super::machine::{State, load};
 use super::rows::PAGE_ROWS;
-use super::shadow::Shadow;
+use super::shadow::{OldValues, Shadow, split_before};
+use super::spilled::Spilled;
 use super::trail::Audit;
 use crate::store::{Batch, Row, Store, StoreError, keys};
 
 /// Rows in a page. Each may have 4 KiB.
 const EXPORTED_TOGETHER: usize = 128;
+
+/// Memory for old values. More are spilled.
+const SHADOW_MAX_BYTES: usize = 64 << 20;
+
+/// A full shadow makes up to so many pages.
+const PAGES_A_RUN: usize = 1_024;
 
 /// Receives one exported row: key and value.
 pub type Sink<'a, E> = dyn FnMut(&[u8], &[u8]) -> Result<(), E> + 'a;
@@ -30,9 +35,14 @@ pub type Sink<'a, E> = dyn FnMut(&[u8], &[u8]) -> Result<(), E> + 'a;
 pub struct Export<'a, S: Store> {
     state: &'a State<S>,
     position: Option<Vec<u8>>,
-    /// The first key of the next page.
-    from: Vec<u8>,
-    finished: bool,
+    /// Rows before this key have been returned.
+    returned_to: Vec<u8>,
+    /// Rows before this key have been read from the store.
+    read_to: Vec<u8>,
+    /// The rows between the two. Spilled values are older, and replace them.
+    read: OldValues,
+    spilled: Spilled<'a>,
+    shadow_max_bytes: usize,
     _only: MutexGuard<'a, ()>,
 }
 
@@ -45,7 +55,7 @@ impl<S: Store> Export<'_, S> {
     /// The next rows, in order of keys; empty when there are no more. The row with the position is
     /// left out.
     pub fn next_page(&mut self) -> Result<Vec<Row>, StoreError> {
-        while !self.finished {
+        while self.returned_to != keys::END {
             let page = self.read_page()?;
             if !page.is_empty() {
                 return Ok(page);
@@ -54,34 +64,44 @@ impl<S: Store> Export<'_, S> {
         Ok(Vec::new())
     }
 
+    fn with_shadow(&self, take: impl FnOnce(&mut Shadow) -> OldValues) -> Result<OldValues, StoreError> {
+        let taken = self.state.cache.write().shadow.as_mut().map(take);
+        taken.ok_or_else(|| StoreError::Broken("another state was installed during the snapshot".into()))
+    }
+
+    /// Reads the next rows of the store, and corrects them from the shadow.
+    fn read_store(&mut self) -> Result<(), StoreError> {
+        let rows = self.state.store.scan(&self.read_to, &keys::END, EXPORTED_TOGETHER)?;
+        self.read_to = match rows.get(EXPORTED_TOGETHER - 1) {
+            Some((last, _)) => [last, &[0][..]].concat(),
+            None => keys::END.to_vec(),
+        };
+        let saved = self.with_shadow(|shadow| shadow.pass(&self.read_to))?;
+        self.read = rows.into_iter().map(|(key, value)| (key, Some(value))).collect();
+        self.read.extend(saved);
+        Ok(())
+    }
+
     fn read_page(&mut self) -> Result<Vec<Row>, StoreError> {
-        let rows = self.state.store.scan(&self.from, &keys::END, EXPORTED_TOGETHER)?;
-        let (end, finished) = match rows.get(EXPORTED_TOGETHER - 1) {
-            Some((last, _)) => ([last, &[0][..]].concat(), false),
-            None => (keys::END.to_vec(), true),
-        };
-        let saved = match &mut self.state.cache.write().shadow {
-            Some(shadow) => shadow.pass(&end)?,
-            None => {
-                return Err(StoreError::Broken(
-                    "another state was installed during the snapshot".into(),
-                ));
-            }
-        };
-        (self.from, self.finished) = (end, finished);
-        let mut page: BTreeMap<Vec<u8>, Vec<u8>> = rows.into_iter().collect();
-        for (key, value) in saved {
-            match value {
-                Some(value) => page.insert(key, value),
-                None => page.remove(&key),
-            };
+        if self.returned_to == self.read_to {
+            self.read_store()?;
         }
+        let excess = self.with_shadow(|shadow| shadow.take_above(self.shadow_max_bytes))?;
+        self.spilled.add(excess)?;
+        // Any number of removed rows may lie between two that the store still has.
+        let (older, reached) = self.spilled.take_toward(&self.read_to)?;
+        let mut page = split_before(&mut self.read, &reached);
+        page.extend(older);
+        self.returned_to = reached;
         page.remove(keys::POSITION.as_slice());
         if planted::is(Bug::SnapshotWithoutDedupe) {
             let answers = keys::answers(dfs_common::SessionId(0)).0[0];
             page.retain(|key, _| key[0] != answers);
         }
-        Ok(page.into_iter().collect())
+        Ok(page
+            .into_iter()
+            .filter_map(|(key, value)| Some((key, value?)))
+            .collect())
     }
 }
 
@@ -94,6 +114,10 @@ impl<S: Store> Drop for Export<'_, S> {
 impl<S: Store> State<S> {
     /// Begins an export of the present state. Waits for an export that is already running.
     pub fn begin_export(&self) -> Result<Export<'_, S>, StoreError> {
+        self.begin_export_within(SHADOW_MAX_BYTES)
+    }
+
+    pub(super) fn begin_export_within(&self, shadow_max_bytes: usize) -> Result<Export<'_, S>, StoreError> {
         let only = self.exporting.lock();
         let mut cache = self.cache.write();
         let position = self.store.get(&keys::POSITION)?;
@@ -101,8 +125,11 @@ impl<S: Store> State<S> {
         Ok(Export {
             state: self,
             position,
-            from: Vec::new(),
-            finished: false,
+            returned_to: Vec::new(),
+            read_to: Vec::new(),
+            read: OldValues::new(),
+            spilled: Spilled::new(self.store.spill(), shadow_max_bytes / PAGES_A_RUN + 1),
+            shadow_max_bytes,
             _only: only,
         })
     }

@@ -42,6 +42,7 @@ mod rows;
 mod sessions;
 mod shadow;
 mod snapshots;
+mod spilled;
 mod tokens;
 mod trail;
 mod trash;

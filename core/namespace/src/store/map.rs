@@ -8,13 +8,14 @@ use dfs_common::wire::meta::DiskRoom;
 use dfs_common::{ClusterId, Error, ErrorCode};
 
 use super::key::Key;
+use super::spill::Spill;
 use super::value::Value;
 
 /// A row: its key and its value.
 pub type Row = (Vec<u8>, Vec<u8>);
 
-/// Why the store failed. After any of these errors but [`StoreError::SnapshotTooSlow`], stop using
-/// the store and rebuild it.
+/// Why the store failed. After any of these errors but [`StoreError::Spill`], stop using the store
+/// and rebuild it.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     #[error("the metadata store in {directory} cannot be opened; delete the directory, and it is rebuilt from the log")]
@@ -51,10 +52,8 @@ pub enum StoreError {
     OtherCluster { found: ClusterId, wanted: ClusterId },
     #[error("the metadata store has format {found}, this version reads {wanted}; rebuild it from the log")]
     OtherFormat { found: u32, wanted: u32 },
-    #[error(
-        "so much changed during the snapshot that its copies exceeded {limit_bytes} bytes; it was abandoned, try again later"
-    )]
-    SnapshotTooSlow { limit_bytes: usize },
+    #[error("the rows that changed during a Raft snapshot cannot be kept in a temporary file")]
+    Spill(#[source] Box<dyn std::error::Error + Send + Sync>),
 }
 
 impl From<StoreError> for Error {
@@ -101,6 +100,11 @@ pub trait Store: Rows + Send + Sync + 'static {
     fn compact(&self, _disk: DiskRoom) -> Result<bool, StoreError> {
         Ok(false)
     }
+
+    /// Temporary room beside the store, for one caller at a time.
+    fn spill(&self) -> Box<dyn Spill + '_> {
+        Box::new(Vec::<Batch>::new())
+    }
 }
 
 impl Rows for Arc<dyn Store> {
@@ -133,6 +137,10 @@ impl Store for Arc<dyn Store> {
 
     fn compact(&self, disk: DiskRoom) -> Result<bool, StoreError> {
         self.as_ref().compact(disk)
+    }
+
+    fn spill(&self) -> Box<dyn Spill + '_> {
+        self.as_ref().spill()
     }
 }
 

@@ -17,6 +17,12 @@ const PATIENCE: Duration = Duration::from_mins(5);
 
 #[test]
 fn an_export_shows_one_position_while_commands_go_on() {
+    for shadow_max_bytes in [usize::MAX, 4_000, 0] {
+        export_beside_commands(shadow_max_bytes);
+    }
+}
+
+fn export_beside_commands(shadow_max_bytes: usize) {
     let mut bench = Bench::new();
     let count = PAGE_ROWS + 500;
     for n in 0..count {
@@ -27,7 +33,7 @@ fn an_export_shows_one_position_while_commands_go_on() {
         &mut bench.state,
         State::open(MemoryStore::default(), TestHash, CLUSTER).unwrap(),
     ));
-    let mut export = state.begin_export().unwrap();
+    let mut export = state.begin_export_within(shadow_max_bytes).unwrap();
     let mut rows = Vec::new();
     let mut round = 0_u64;
     loop {
@@ -52,6 +58,33 @@ fn an_export_shows_one_position_while_commands_go_on() {
     }
     assert!(round > 3);
     assert_eq!((rows, export.position().map(<[u8]>::to_vec)), expected);
+}
+
+#[test]
+fn an_export_returns_small_pages_although_every_name_is_removed_ahead_of_it() {
+    const FILES: usize = 2_000;
+    let mut bench = Bench::new();
+    for n in 0..FILES {
+        bench.create(TOP, &format!("f{n}")).unwrap();
+    }
+    let expected = export(&bench.state);
+    let spare = State::open(MemoryStore::default(), TestHash, CLUSTER).unwrap();
+    let state = std::mem::replace(&mut bench.state, spare);
+    let mut export = state.begin_export_within(64 << 10).unwrap();
+    for n in 0..FILES {
+        let unlink = NamespaceOp::Unlink {
+            parent: TOP,
+            name: name(&format!("f{n}")),
+        };
+        let (kind, time) = (CommandKind::Change(bench.request(unlink)), bench.now());
+        let done = state.apply(&[Command { time, kind }], b"later").unwrap();
+        assert!(matches!(done[0], Outcome::Change(Ok(_))), "{done:?}");
+    }
+    let pages = std::iter::repeat_with(|| export.next_page().unwrap());
+    let pages: Vec<_> = pages.take_while(|page| !page.is_empty()).collect();
+    let largest = pages.iter().map(Vec::len).max().unwrap();
+    assert!(largest < FILES / 4, "{largest} rows in a page");
+    assert_eq!(pages.concat(), expected.0);
 }
 
 /// Pauses before and after it reads a page of an export, until the test answers.
