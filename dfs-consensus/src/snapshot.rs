@@ -515,8 +515,10 @@ impl Snapshots {
                 _ => return built,
             }
             tracing::warn!("no room for a snapshot: it is tried again later");
+            // Room may look ample and not suffice, since it also has to take the rows that change.
+            let was_short = self.room.look() != RoomLeft::Ample;
             for _ in 0..LOOKS {
-                if self.room.look() == RoomLeft::Ample || self.room.is_closing() {
+                if (was_short && self.room.look() == RoomLeft::Ample) || self.room.is_closing() {
                     break;
                 }
                 std::thread::sleep(LOOK_EVERY);

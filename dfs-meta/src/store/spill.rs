@@ -1,7 +1,6 @@
 //! Sealed pages of rows in a temporary file.
 //!
-//! The file loses its name at once, so its space returns however the process ends. It is never
-//! synced, since no later process reads it.
+//! The file loses its name at once, so its space returns however the process ends.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -13,6 +12,9 @@ use dfs_consensus::{MachineError, Seal, very_patiently};
 use dfs_namespace::store::{Batch, Key, Spill, StoreError, Value};
 
 use super::writes::{self, Writes};
+
+/// The log shares the disk, and its syncs must not wait behind more than this.
+const UNSYNCED_MAX_BYTES: u64 = 4 << 20;
 
 /// Binds a page to its number. No row has a key that begins like this.
 fn associated(number: usize) -> Vec<u8> {
@@ -60,6 +62,9 @@ impl<'a> SpillFile<'a> {
         };
         let offset = self.pages.last().map_or(0, |&(offset, length)| offset + length as u64);
         very_patiently(DiskCall::Write, || file.write_all_at(&sealed, offset))?;
+        if offset % UNSYNCED_MAX_BYTES + sealed.len() as u64 >= UNSYNCED_MAX_BYTES {
+            file.sync_data()?;
+        }
         self.pages.push((offset, sealed.len()));
         Ok(())
     }
