@@ -83,11 +83,11 @@ impl<S: Store> Export<'_, S> {
     }
 
     fn read_page(&mut self) -> Result<Vec<Row>, StoreError> {
+        let excess = self.with_shadow(|shadow| shadow.take_above(self.shadow_max_bytes))?;
+        self.spilled.add(excess)?;
         if self.returned_to == self.read_to {
             self.read_store()?;
         }
-        let excess = self.with_shadow(|shadow| shadow.take_above(self.shadow_max_bytes))?;
-        self.spilled.add(excess)?;
         // Any number of removed rows may lie between two that the store still has.
         let (older, reached) = self.spilled.take_toward(&self.read_to)?;
         let mut page = split_before(&mut self.read, &reached);

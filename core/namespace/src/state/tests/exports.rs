@@ -35,12 +35,15 @@ fn export_beside_commands(shadow_max_bytes: usize) {
     ));
     let mut export = state.begin_export_within(shadow_max_bytes).unwrap();
     let mut rows = Vec::new();
-    let mut round = 0_u64;
+    let mut round = 0;
     loop {
         // Between the pages, names are removed, added and changed.
         let unlink = NamespaceOp::Unlink {
             parent: TOP,
-            name: name(&format!("f{}", round * 7)),
+            name: name(&match round * 7 {
+                old if old < count => format!("f{old}"),
+                _ => format!("new{}", round - 1),
+            }),
         };
         for op in [unlink, create_op(TOP, &format!("new{round}"))] {
             let request = bench.request(op);
