@@ -37,6 +37,24 @@ mod inline {
     }
 }
 
+/// The temporary room of exports, on a disk that is never full.
+mod spill {
+    use dfs_namespace::store::{Batch, Spill, StoreError};
+
+    #[derive(Debug)]
+    pub(crate) struct WithinRoom<'a>(pub(crate) Box<dyn Spill + 'a>, pub(crate) &'a super::room::Room);
+
+    impl Spill for WithinRoom<'_> {
+        fn push(&mut self, page: Batch) -> Result<(), StoreError> {
+            self.0.push(page)
+        }
+
+        fn take(&mut self, number: usize) -> Result<Batch, StoreError> {
+            self.0.take(number)
+        }
+    }
+}
+
 /// `dfs_tasks::tolerated`, except that a panic fails the test.
 #[expect(clippy::unnecessary_wraps, reason = "it has the signature of the original")]
 fn tolerated<T>(work: impl FnOnce() -> T) -> std::thread::Result<T> {

@@ -388,13 +388,13 @@ mod tests {
                     }
                     Step::Scan(from, to, limit) => {
                         let rows = now.clone().into_iter().filter(|(key, _)| *key >= from && *key < to);
-                        prop_assert_eq!(overlay.scan(&from, &to, limit).unwrap(), Vec::from_iter(rows.take(limit)));
+                        prop_assert_eq!(overlay.scan(&from, &to, limit).unwrap(), rows.take(limit).collect::<Vec<_>>());
                     }
                     Step::Changed(kind) => {
                         let value = |rows: &BTreeMap<_, Vec<u8>>, key| rows.get(key).cloned().map(Value::from);
                         let keys = written.iter().filter(|key| key[0] == kind);
                         let expected = keys.map(|key| (Key::new(key), value(&kept, key), value(&now, key)));
-                        prop_assert_eq!(overlay.changed(kind).unwrap(), Vec::from_iter(expected));
+                        prop_assert_eq!(overlay.changed(kind).unwrap(), expected.collect::<Vec<_>>());
                         prop_assert_eq!(overlay.changed_keys().count(), written.len());
                     }
                     Step::Keep => {
