@@ -229,6 +229,9 @@ impl Kernel {
                         .is_some_and(|(page, _)| page.contains(&(length_bytes - 1)))
             };
             let is_truncated = file.may_exceed(length_bytes);
+            if !is_truncated {
+                file.wait_for_readers().await;
+            }
             let extend = move || {
                 notifications::extend(&device, inode, length_bytes);
                 // That leaves an empty last page. Read-ahead would skip it and ask for the next

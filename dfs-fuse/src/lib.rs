@@ -29,6 +29,7 @@ mod pause;
 mod permissions;
 mod privileges;
 mod processes;
+mod readers;
 mod recent;
 mod requests;
 mod restarts;

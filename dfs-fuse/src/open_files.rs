@@ -15,6 +15,9 @@ use std::time::{Duration, Instant};
 use dfs_common::{FileHandleId, InodeId};
 use parking_lot::Mutex;
 
+use crate::processes;
+use crate::readers::Readers;
+
 /// A request that arrives this long after a notification was begun after it.
 const ARRIVAL: Duration = Duration::from_millis(1);
 
@@ -118,6 +121,7 @@ struct State {
     notified: Option<Instant>,
     /// See [`OpenFile::force`].
     refreshed: u64,
+    readers: Readers,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -244,6 +248,14 @@ impl OpenFile {
         self.0.lock().reads.clone()
     }
 
+    /// Waits until the file may grow. To be called when its last page has been dropped.
+    pub(crate) async fn wait_for_readers(&self) {
+        let threads = self.0.lock().readers.at(Instant::now());
+        for thread in threads {
+            processes::has_run(thread).await;
+        }
+    }
+
     /// The page that a write may keep locked, and which write that is.
     pub(crate) fn locked(&self) -> Option<(Range<u64>, u64)> {
         let state = self.0.lock();
@@ -304,6 +316,11 @@ pub(crate) struct Question {
 }
 
 impl Question {
+    /// The answer is about to be sent, and lets the thread go on with a read through the pages.
+    pub(crate) fn note_reader(&self) {
+        self.file.0.lock().readers.note(self.thread, Instant::now());
+    }
+
     /// Changes with each answer about the file.
     pub(crate) fn others_answered(&self) -> u64 {
         self.file.0.lock().answered

@@ -301,6 +301,31 @@ def followers(name):
         assert sorted(found.decode().splitlines()) == lines(2)
     together(name, log, follow)
 
+@case
+def starved_followers(name):
+    """Nor do readers get zeros that keep losing their processor in the middle of a read."""
+    write("log", "")
+    def log(number):
+        with open("log", "ab", buffering=0) as file:
+            for round in range(50 * ROUNDS if number == 0 else 0):
+                file.write(f"{round}\n".encode())
+                time.sleep(0.002)
+    def follow(policy, busy_s):
+        def follower(number):
+            os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})
+            os.sched_setscheduler(0, policy, os.sched_param(0))
+            left = 50 * ROUNDS * (number % 2)
+            with open("log", "rb", buffering=0) as file:
+                while left:
+                    found = file.read(65536)
+                    left -= found.count(b"\n")
+                    assert b"\0" not in found, found
+                    until = time.monotonic() + busy_s
+                    while found and time.monotonic() < until:
+                        pass
+        return follower
+    together(name, log, follow(os.SCHED_OTHER, 0.01), *[follow(os.SCHED_IDLE, 0)] * 3)
+
 def rewritten(name, flags):
     """A file that is truncated and written again never has zeros, whenever it is read."""
     write("file", "")

@@ -32,6 +32,9 @@ impl Handlers {
         let mut note_length = move |attributes: &Attributes| {
             if let Some(question) = &mut question {
                 question.length_bytes = Some(attributes.length_bytes);
+                if asker == StatOrigin::PageCache {
+                    question.note_reader();
+                }
             }
         };
         let recent = self.requests.recent().take(request.pid(), Some(inode));

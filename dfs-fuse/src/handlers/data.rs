@@ -47,6 +47,7 @@ impl Handlers {
                     kernel.wait_for_earlier_reads(question, subject.thread()).await;
                 }
                 question.length_bytes = Some(offset + data.len() as u64);
+                question.note_reader();
             }
             Ok((data, question))
         };
@@ -87,6 +88,9 @@ impl Handlers {
             .get(inode)
             .filter(|_| !is_mapped)
             .inspect(|file| file.extend(end));
+        let appending = file
+            .clone()
+            .filter(|_| transfer.bypasses_pages && transfer.has(libc::O_APPEND));
         let writing = file
             .filter(|_| !transfer.bypasses_pages)
             .map(|file| file.write(offset..end, rustix::param::page_size() as u64));
@@ -110,6 +114,9 @@ impl Handlers {
                 kernel.drop_around_write((inode, file), bytes).await;
             }
             drop(writing);
+            if let Some(file) = appending {
+                file.wait_for_readers().await;
+            }
             if let Some(scope) = transfer.sync() {
                 client.fsync(handle, scope).await?;
             }
