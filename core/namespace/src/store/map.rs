@@ -8,7 +8,6 @@ use dfs_common::wire::meta::DiskRoom;
 use dfs_common::{ClusterId, Error, ErrorCode};
 
 use super::key::Key;
-use super::spill::Spill;
 use super::value::Value;
 
 /// A row: its key and its value.
@@ -104,6 +103,26 @@ pub trait Store: Rows + Send + Sync + 'static {
     /// Temporary room beside the store, for one caller at a time.
     fn spill(&self) -> Box<dyn Spill + '_> {
         Box::new(Vec::<Batch>::new())
+    }
+}
+
+/// Keeps pages of rows until it is dropped. They are numbered from 0.
+pub trait Spill: std::fmt::Debug {
+    fn push(&mut self, page: Batch) -> Result<(), StoreError>;
+
+    /// Returns a page that has been pushed, and not been taken before.
+    fn take(&mut self, number: usize) -> Result<Batch, StoreError>;
+}
+
+/// For a store that is in memory itself.
+impl Spill for Vec<Batch> {
+    fn push(&mut self, page: Batch) -> Result<(), StoreError> {
+        Vec::push(self, page);
+        Ok(())
+    }
+
+    fn take(&mut self, number: usize) -> Result<Batch, StoreError> {
+        Ok(std::mem::take(&mut self[number]))
     }
 }
 

@@ -11,16 +11,14 @@ pub mod keys;
 mod map;
 mod memory;
 mod overlay;
-mod spill;
 mod typed;
 mod value;
 
 pub use key::Key;
-pub use map::{Batch, Row, Rows, Store, StoreError};
+pub use map::{Batch, Row, Rows, Spill, Store, StoreError};
 pub use memory::MemoryStore;
 pub(crate) use overlay::Parents;
 pub use overlay::{Overlay, merge};
-pub use spill::Spill;
 pub use typed::{decode, encode, for_each_row, get};
 pub(crate) use typed::{decode_often, encode_kept, get_often};
 pub use value::Value;
