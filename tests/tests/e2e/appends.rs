@@ -156,6 +156,17 @@ print(lines, errors)
 /// What it had not sent yet cannot be placed any more: others have written there.
 #[test]
 fn a_mount_that_stood_still_is_told_which_appends_it_lost() {
+    // A mount that is stopped just after it has sent its buffer has nothing to lose.
+    let mut attempts = (0..3).map(|_| append_through_a_standstill());
+    let (lost, errors) = attempts.find(|&counts| counts != (0, 0)).expect("it never lost a line");
+    assert!(
+        (1..200).contains(&lost) && errors > 0,
+        "{lost} lines were lost, {errors} errors"
+    );
+}
+
+/// Returns the numbers of lost lines and of errors.
+fn append_through_a_standstill() -> (usize, usize) {
     let mut cluster = DevCluster::up();
     let (one, two) = (cluster.mount.clone(), cluster.mount_again());
     let mut there = appender(&two.join("log"));
@@ -192,10 +203,7 @@ fn a_mount_that_stood_still_is_told_which_appends_it_lost() {
     assert!(here.is_sorted_by(|a, b| a < b), "{text}");
     let lost = lines - here.len();
     println!("{lost} of {lines} lines were lost, {errors} errors");
-    assert!(
-        (1..200).contains(&lost) && errors > 0,
-        "{lost} of {lines} lines were lost, {errors} errors"
-    );
+    (lost, errors)
 }
 
 #[test]
