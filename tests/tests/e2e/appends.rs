@@ -201,9 +201,7 @@ fn append_through_a_standstill() -> (usize, usize) {
         })
         .collect();
     assert!(here.is_sorted_by(|a, b| a < b), "{text}");
-    let lost = lines - here.len();
-    println!("{lost} of {lines} lines were lost, {errors} errors");
-    (lost, errors)
+    (lines - here.len(), errors)
 }
 
 #[test]
