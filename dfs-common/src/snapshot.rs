@@ -22,6 +22,10 @@ pub const SNAPSHOT_NAME_MAX_BYTES: usize = 100;
 pub const VOLUME_SNAPSHOTS_MAX: usize = 512;
 /// Their list must fit into the answer to a heartbeat.
 pub const SNAPSHOTS_MAX: usize = 16_384;
+/// A schedule needs room for a snapshot and for the next one.
+pub const SCHEDULES_MAX: usize = SNAPSHOTS_MAX / 2;
+/// The volumes of which one command makes snapshots. Its outcome lists them all in one message.
+pub const SNAPSHOTS_AT_ONCE: usize = 6_000;
 
 /// An inode number with this bit is `1, slot, original inode`.
 const IN_SNAPSHOT: u64 = 1 << 62;

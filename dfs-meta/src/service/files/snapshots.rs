@@ -98,6 +98,11 @@ impl Shared {
         new: NewSnapshots,
         unpaused: Unpaused,
     ) -> Result<Vec<Snapshot>> {
+        crate::service::request_error::check_items(
+            "volumes",
+            new.volumes.len(),
+            dfs_common::snapshot::SNAPSHOTS_AT_ONCE,
+        )?;
         let _turn = timeout(PATIENCE, self.snapshot_turn.lock())
             .await
             .map_err(|_| Refusal::Queued)?;

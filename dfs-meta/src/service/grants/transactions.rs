@@ -10,6 +10,8 @@ use dfs_common::wire::transaction::{CLAIM_OVER_MS, Claim, LockName, TransactionI
 
 /// Transactions of one session that run or have just ended.
 const OF_SESSION_MAX: usize = 16_384;
+/// Locks that the transactions of one session have or wait for.
+const LOCKS_OF_SESSION_MAX: usize = 65_536;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Refusal {
@@ -17,7 +19,7 @@ pub(crate) enum Refusal {
     Deadlock(String),
     #[error("transaction {0} has ended")]
     Ended(TransactionId),
-    #[error("this session has too many transactions")]
+    #[error("this session has too many transactions, or they have too many locks")]
     TooMany,
 }
 
@@ -44,6 +46,7 @@ pub(crate) struct Transactions {
     /// The first one has the lock.
     queues: BTreeMap<LockName, VecDeque<TransactionId>>,
     counts: BTreeMap<dfs_common::SessionId, usize>,
+    locks: BTreeMap<dfs_common::SessionId, usize>,
     swept_ms: u64,
 }
 
@@ -65,6 +68,11 @@ impl Transactions {
             if self.wait_of(id).is_some() {
                 return Ok(false);
             }
+            let locks = self.locks.entry(id.session).or_default();
+            if *locks >= LOCKS_OF_SESSION_MAX {
+                return Err(Refusal::TooMany);
+            }
+            *locks += 1;
             self.queues.entry(name.clone()).or_default().push_back(id);
             self.entry(id)?.queued.push(name.clone());
             if let Some(cycle) = self.cycle(id) {
@@ -127,6 +135,7 @@ impl Transactions {
     }
 
     fn leave(&mut self, id: TransactionId, name: &LockName) {
+        self.locks.entry(id.session).and_modify(|count| *count -= 1);
         if let Some(queue) = self.queues.get_mut(name) {
             queue.retain(|&other| other != id);
             if queue.is_empty() {
@@ -150,6 +159,7 @@ impl Transactions {
             self.counts.entry(id.session).and_modify(|count| *count -= 1);
         }
         self.counts.retain(|_, count| *count > 0);
+        self.locks.retain(|_, count| *count > 0);
     }
 
     pub(crate) fn list(&mut self, now_ms: u64) -> Vec<TransactionStatus> {
@@ -206,6 +216,21 @@ mod tests {
         );
         assert!(table.claim(0, &claim(2, &[2, 3])).unwrap());
         assert!(!table.claim(0, &claim(1, &[1, 2])).unwrap());
+    }
+
+    #[test]
+    fn a_session_that_takes_lock_after_lock_is_refused_and_others_are_not() {
+        let mut table = Transactions::default();
+        let all: Vec<u64> = (0..LOCKS_OF_SESSION_MAX as u64).collect();
+        for some in all.chunks(1_000) {
+            assert!(table.claim(0, &claim(1, some)).unwrap());
+        }
+        let mut next = claim(1, &[u64::MAX]);
+        next.id.number = 2;
+        assert!(matches!(table.claim(0, &next), Err(Refusal::TooMany)));
+        assert!(table.claim(0, &claim(2, &[u64::MAX - 1])).unwrap());
+        table.end(0, claim(1, &[]).id);
+        assert!(table.claim(0, &next).unwrap());
     }
 
     #[test]

@@ -170,8 +170,11 @@ impl Upkeep {
         let again = again
             .into_iter()
             .filter(|volume| self.failures[volume].1.elapsed() >= AGAIN_AFTER);
-        let batches: Vec<Vec<VolumeId>> = std::iter::once(first).chain(again.map(|volume| vec![volume])).collect();
-        for volumes in batches.into_iter().filter(|volumes| !volumes.is_empty()) {
+        let first = first
+            .chunks(dfs_common::snapshot::SNAPSHOTS_AT_ONCE)
+            .map(<[VolumeId]>::to_vec);
+        let batches: Vec<Vec<VolumeId>> = first.chain(again.map(|volume| vec![volume])).collect();
+        for volumes in batches {
             self.make(shared, volumes).await?;
         }
         Ok(())

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use dfs_common::snapshot::{SNAPSHOTS_MAX, VOLUME_SNAPSHOTS_MAX};
+use dfs_common::snapshot::{SCHEDULES_MAX, SNAPSHOTS_MAX, VOLUME_SNAPSHOTS_MAX};
 use dfs_common::wire::namespace::NamespaceChange;
 use dfs_common::wire::snapshots::{
     BACKUP_TEXT_MAX_BYTES, BACKUPS_MAX, NewSnapshots, Promotion, Schedule, SnapshotChange,
@@ -12,6 +12,7 @@ use dfs_common::{InodeId, Snapshot, SnapshotId, SnapshotName, Timestamp, VolumeI
 use super::catalog::{Phase, SnapshotRow};
 use crate::command::Outcome;
 use crate::obstacle::{OpError, OpResult};
+use crate::release::has_protocol_37;
 use crate::rows::InodeRow;
 use crate::state::applier::Applier;
 use crate::store::{self, Store, StoreError, keys};
@@ -27,6 +28,10 @@ enum Refusal {
     Exists(SnapshotName),
     #[error("a volume can have {VOLUME_SNAPSHOTS_MAX} snapshots, and a cluster {SNAPSHOTS_MAX}; remove some")]
     TooMany,
+    #[error("the cluster has room for {0} more snapshots, and a volume may have a sixteenth of that; remove some")]
+    OverShare(usize),
+    #[error("the cluster keeps up to {SCHEDULES_MAX} schedules, and 1 MiB of them and of backups; remove some")]
+    Schedules,
     #[error("a schedule can keep up to {max} snapshots", max = VOLUME_SNAPSHOTS_MAX - 1)]
     KeepsTooMany,
     #[error("the cluster has used up the numbers that snapshots and their inodes need")]
@@ -46,10 +51,16 @@ enum Refusal {
 dfs_common::error_code!(Refusal {
     NoVolume | Gone => NotFound,
     Exists => Exists,
-    TooMany | KeepsTooMany | NoNumbers | Backups | NoStandby => InvalidArgument,
+    TooMany | OverShare | Schedules | KeepsTooMany | NoNumbers | Backups | NoStandby => InvalidArgument,
     Held => NotPermitted,
     HasSnapshots | Restoring => Busy,
 });
+
+/// The snapshots that a volume may have while the cluster has room for so many more. The share
+/// shrinks with the room, so a few volumes cannot take all.
+fn share_of(free: usize) -> usize {
+    (free / 16).max(2)
+}
 
 fn outcome(made: OpResult<Vec<Snapshot>>) -> Result<Outcome, StoreError> {
     match made {
@@ -102,14 +113,19 @@ impl<S: Store> Applier<'_, S> {
         if self.counters.next_inode > InodeId::SNAPSHOT_LIMIT || self.snapshots.next_id().0 > u32::MAX / 2 {
             return Err(Refusal::NoNumbers.into());
         }
+        let (free, has_shares) = (SNAPSHOTS_MAX - self.snapshots.count(), has_protocol_37(&self.rows)?);
         let mut roots = Vec::new();
         for &volume in &volumes {
             roots.push((volume, self.root_of(volume)?));
             if self.snapshots.complete(volume).any(|other| other.name == new.name) {
                 return Err(Refusal::Exists(new.name.clone()).into());
             }
-            if self.snapshots.of_volume(volume).count() >= VOLUME_SNAPSHOTS_MAX {
+            let own = self.snapshots.of_volume(volume).count();
+            if own >= VOLUME_SNAPSHOTS_MAX {
                 return Err(Refusal::TooMany.into());
+            }
+            if has_shares && own >= share_of(free) {
+                return Err(Refusal::OverShare(free).into());
             }
         }
         let mut begun = Vec::new();
@@ -154,8 +170,9 @@ impl<S: Store> Applier<'_, S> {
     }
 
     fn make_change(&mut self, change: &SnapshotChange, now: Timestamp) -> OpResult<()> {
-        let standby = self.snapshots.protection.standby.as_ref();
         let existing = |id| self.snapshots.get(id, Phase::Complete).cloned().ok_or(Refusal::Gone);
+        let standby = self.snapshots.protection.standby.as_ref();
+        let mut protection = self.snapshots.protection.clone();
         match change {
             SnapshotChange::Remove(id) => {
                 let snapshot = existing(*id)?;
@@ -171,30 +188,30 @@ impl<S: Store> Applier<'_, S> {
                 }
                 return Ok(self.put_snapshot(Snapshot { held_until, ..snapshot }, Phase::Complete)?);
             }
-            SnapshotChange::Schedule(volume, None) => drop(self.snapshots.to_mut().protection.schedules.remove(volume)),
+            SnapshotChange::Schedule(volume, None) => drop(protection.schedules.remove(volume)),
             SnapshotChange::Schedule(volume, Some(retention)) => {
                 self.root_of(*volume)?;
                 if retention.total() >= VOLUME_SNAPSHOTS_MAX as u64 {
                     return Err(Refusal::KeepsTooMany.into());
                 }
-                self.snapshots.to_mut().protection.schedules.insert(
-                    *volume,
-                    Schedule {
-                        retention: retention.clone(),
-                        since: now,
-                    },
-                );
+                let schedule = Schedule {
+                    retention: retention.clone(),
+                    since: now,
+                };
+                let is_new = protection.schedules.insert(*volume, schedule).is_none();
+                if is_new && protection.schedules.len() > SCHEDULES_MAX && has_protocol_37(&self.rows)? {
+                    return Err(Refusal::Schedules.into());
+                }
             }
             SnapshotChange::NoteBackup(key, None) => {
-                self.snapshots.to_mut().protection.backups.remove(key);
+                protection.backups.remove(key);
             }
             SnapshotChange::NoteBackup(key, Some(status)) => {
-                let backups = &mut self.snapshots.to_mut().protection.backups;
-                let is_full = backups.len() >= BACKUPS_MAX && !backups.contains_key(key);
+                let is_full = protection.backups.len() >= BACKUPS_MAX && !protection.backups.contains_key(key);
                 if is_full || key.url.len().max(key.path.len()) > BACKUP_TEXT_MAX_BYTES {
                     return Err(Refusal::Backups.into());
                 }
-                backups.insert(key.clone(), *status);
+                protection.backups.insert(key.clone(), *status);
             }
             SnapshotChange::UpdateStandby(_) | SnapshotChange::Promote(_) if standby.is_none() => {
                 return Err(Refusal::NoStandby.into());
@@ -204,13 +221,15 @@ impl<S: Store> Applier<'_, S> {
             {
                 return Err(Refusal::Restoring.into());
             }
-            SnapshotChange::Promote(_) => self.snapshots.to_mut().protection.standby = None,
+            SnapshotChange::Promote(_) => protection.standby = None,
             SnapshotChange::BeginStandby(standby) | SnapshotChange::UpdateStandby(standby) => {
-                self.snapshots.to_mut().protection.standby = Some(standby.clone());
+                protection.standby = Some(standby.clone());
             }
         }
-        self.rows
-            .put(keys::PROTECTION, store::encode(&self.snapshots.protection)?);
+        // An error of the store would stop every server, now and at each replay of the command.
+        let row = store::encode(&protection).map_err(|_| Refusal::Schedules)?;
+        self.rows.put(keys::PROTECTION, row);
+        self.snapshots.to_mut().protection = protection;
         Ok(())
     }
 
