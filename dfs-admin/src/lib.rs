@@ -20,6 +20,7 @@ pub mod names;
 pub mod namespace;
 pub mod observe;
 pub mod operation;
+pub mod paging;
 pub mod paths;
 pub mod planner;
 pub mod principals;

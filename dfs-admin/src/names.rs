@@ -1,9 +1,12 @@
 //! Names of servers in messages, and of users and groups in arguments.
 
+use std::collections::BTreeMap;
 use std::str::FromStr;
 
+use dfs_client::AdminClient;
 use dfs_command::{Failure, Outcome};
-use dfs_common::{Error, MetaId, NodeName, Principal, PrincipalName, Principals, StorageId};
+use dfs_common::wire::listing::PrincipalSet;
+use dfs_common::{Error, MetaId, NodeName, Principal, PrincipalName, Roster, StorageId};
 
 /// A user or group, by name or by number.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,35 +32,42 @@ pub(crate) fn meta_name(id: MetaId) -> String {
 }
 
 /// A principal of any kind.
-pub(crate) fn find_user<'a>(known: &'a Principals, name: &PrincipalName) -> Outcome<&'a Principal> {
-    let found = known.present().find(|principal| principal.user.name == *name);
+pub(crate) async fn find_user(client: &AdminClient, name: &PrincipalName) -> Outcome<Principal> {
+    let found = client.principal_named(name).await?.present().next().cloned();
     found.ok_or_else(|| Failure::unknown(format!("there is no user {name}; see: dfs user list")))
 }
 
-pub(crate) fn uid_of(known: &Principals, user: &NameOrId) -> Outcome<u32> {
+pub(crate) async fn uid_of(client: &AdminClient, user: &NameOrId) -> Outcome<u32> {
     match user {
         NameOrId::Number(uid) => Ok(*uid),
-        NameOrId::Name(name) => Ok(find_user(known, name)?.user.uid),
+        NameOrId::Name(name) => Ok(find_user(client, name).await?.user.uid),
     }
 }
 
-pub(crate) fn gid_of(known: &Principals, group: &NameOrId) -> Outcome<u32> {
+pub(crate) fn gid_of(roster: &Roster, group: &NameOrId) -> Outcome<u32> {
     match group {
         NameOrId::Number(gid) => Ok(*gid),
         NameOrId::Name(name) => {
-            let found = known.roster.present_groups().find(|(other, _)| *other == name);
+            let found = roster.present_groups().find(|(other, _)| *other == name);
             let missing = || Failure::unknown(format!("there is no group {name}; see: dfs group list"));
             Ok(found.ok_or_else(missing)?.1.gid)
         }
     }
 }
 
-pub(crate) fn user_name(known: &Principals, uid: u32) -> Option<String> {
-    let found = known.present().find(|principal| principal.user.uid == uid);
-    found.map(|principal| principal.user.name.to_string())
+/// The name of the first user who has each of these uids, and the groups.
+pub(crate) async fn user_names(client: &AdminClient, uids: Vec<u32>) -> Outcome<(BTreeMap<u32, String>, Roster)> {
+    let (known, mut names) = (
+        client.principals_in(PrincipalSet::WithUids(uids)).await?,
+        BTreeMap::new(),
+    );
+    for Principal { user, .. } in known.present() {
+        names.entry(user.uid).or_insert_with(|| user.name.to_string());
+    }
+    Ok((names, known.roster))
 }
 
-pub(crate) fn group_name(known: &Principals, gid: u32) -> Option<String> {
-    let found = known.roster.present_groups().find(|(_, group)| group.gid == gid);
+pub(crate) fn group_name(roster: &Roster, gid: u32) -> Option<String> {
+    let found = roster.present_groups().find(|(_, group)| group.gid == gid);
     found.map(|(name, _)| name.to_string())
 }

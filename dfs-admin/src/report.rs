@@ -27,6 +27,7 @@ pub struct Stage {
 pub struct Transcript {
     notes: Arc<Mutex<Vec<String>>>,
     stage: Arc<Mutex<Option<Stage>>>,
+    next_page: Arc<Mutex<Option<String>>>,
 }
 
 impl Transcript {
@@ -40,6 +41,11 @@ impl Transcript {
 
     pub fn stage(&self) -> Option<Stage> {
         self.stage.lock().clone()
+    }
+
+    /// Where the list in the answer goes on, if it does.
+    pub fn next_page(&self) -> Option<String> {
+        self.next_page.lock().clone()
     }
 
     fn add(&self, text: &str) {
@@ -60,6 +66,14 @@ pub(crate) fn note(text: &str) {
     TRANSCRIPT
         .try_with(|it| it.add(text))
         .unwrap_or_else(|_| output::complain(text));
+}
+
+/// The list in the answer goes on after this cursor.
+pub(crate) fn next_page(cursor: String) {
+    match TRANSCRIPT.try_with(Transcript::clone) {
+        Ok(transcript) => *transcript.next_page.lock() = Some(cursor),
+        Err(_) => output::complain(&format!("there may be more; to go on, add: --after {cursor}")),
+    }
 }
 
 /// A part of the work is done, and stays done if the rest fails.

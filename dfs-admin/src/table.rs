@@ -5,11 +5,14 @@
 //! "verb": kind, audience, [order of its pages];
 //!     method(request) -> answer = function(its further arguments);
 //! ```
+//!
+//! A list without an order is paged by the cluster; its request has a [`PageRequest`].
 
 use clap::{Args, FromArgMatches};
 use dfs_command::Outcome;
 use dfs_common::PrincipalKind;
 use dfs_common::Standing::{Disabled, Enabled, Removed};
+use dfs_common::wire::listing::PrincipalSet;
 use futures_util::future::LocalBoxFuture;
 use schemars::{Schema, SchemaGenerator};
 use serde::Serialize;
@@ -50,7 +53,7 @@ use crate::namespace::du::UsageView;
 use crate::namespace::lease::LeaseView;
 use crate::namespace::lock::LockView;
 use crate::namespace::policy::{FloorRequest, FloorView, PolicyRequest, PolicyView};
-use crate::namespace::quota::{QuotaRequest, QuotaView};
+use crate::namespace::quota::{QuotaFilter, QuotaRequest, QuotaView};
 use crate::namespace::removal::{RemovalStart, RemovalView};
 use crate::namespace::transactions::TransactionView;
 use crate::namespace::trash::TrashView;
@@ -61,15 +64,16 @@ use crate::observe::top::{TopRequest, TopView};
 use crate::observe::traces::{Edge, TraceView};
 use crate::observe::why::{WhyRequest, WhyView};
 use crate::operation::{Audience, Kind, Operation, to_json};
+use crate::paging::PageRequest;
 use crate::planner::check::{PlanRequest, PlanView};
 use crate::planner::risk::{RiskRequest, RiskView};
 use crate::principals::manage::{HostRequest, PrincipalRequest, PrincipalToken};
-use crate::principals::roster::{GROUPS, GroupRequest, ROLES, RosterView};
+use crate::principals::roster::{GROUPS, GroupRequest, MemberLimit, ROLES, RosterRequest, RosterView};
 use crate::principals::s3::{
     KeyView, LimitView, NewKey, RateRequest, S3KeyFilter, S3KeyRequest, S3KeyRevocation, S3Token, WhoseArgs,
 };
 use crate::principals::token::{TokenIssue, TokenRevocation, TokenView};
-use crate::principals::view::{NameRequest, PrincipalDetail, PrincipalView};
+use crate::principals::view::{NameRequest, PrincipalDetail, PrincipalFilter, PrincipalView};
 use crate::snapshot::changes::{HoldRequest, NewSnapshot, ScheduleRequest, SnapshotRequest};
 use crate::snapshot::listing::{ChangeView, DiffRequest, SnapshotFilter, SnapshotList};
 use crate::snapshot::located::NamedArgs;
@@ -223,8 +227,8 @@ operations! {
 
     "volume create": Change, Admins;
         volume_create(VolumeRequest) -> Receipt = namespace::volume::create();
-    "volume list": Read, Hosts, ["id"];
-        volume_list(Empty) -> Vec<VolumeView> = namespace::volume::list();
+    "volume list": Read, Hosts;
+        volume_list(PageRequest) -> Vec<VolumeView> = namespace::volume::list();
     "volume show": Read, Admins;
         volume_show(PathRequest) -> VolumeDetail = namespace::volume::show();
     "volume set": Change, Admins;
@@ -237,8 +241,8 @@ operations! {
         removal_list(Empty) -> Vec<RemovalView> = namespace::removal::list();
     "removal cancel": Change, Hosts;
         removal_cancel(PathRequest) -> Receipt = namespace::removal::cancel();
-    "quota list": Read, Admins, ["kind", "id"];
-        quota_list(PathRequest) -> Vec<QuotaView> = namespace::quota::list();
+    "quota list": Read, Admins;
+        quota_list(QuotaFilter) -> Vec<QuotaView> = namespace::quota::list();
     "quota set": Change, Admins;
         quota_set(QuotaRequest) -> Receipt = namespace::quota::set();
     "policy get": Read, Members;
@@ -323,8 +327,8 @@ operations! {
         user_passphrase(PassphraseRequest) -> Receipt = members::login::passphrase();
     "user subject": Change, Admins;
         user_subject(SubjectRequest) -> Receipt = members::login::subject();
-    "user list": Read, Admins, ["name"];
-        user_list(Empty) -> Vec<PrincipalView> = principals::view::list("user");
+    "user list": Read, Admins;
+        user_list(PrincipalFilter) -> Vec<PrincipalView> = principals::view::list(&PrincipalSet::People);
     "user show": Read, Admins;
         user_show(NameRequest) -> PrincipalDetail = principals::view::show("user");
     "user disable": Change, Admins;
@@ -339,8 +343,8 @@ operations! {
         service_add(PrincipalRequest) -> PrincipalView = principals::manage::add(PrincipalKind::Service);
     "service set": Change, Admins;
         service_set(PrincipalRequest) -> Receipt = principals::manage::set("service", None);
-    "service list": Read, Admins, ["name"];
-        service_list(Empty) -> Vec<PrincipalView> = principals::view::list("service");
+    "service list": Read, Admins;
+        service_list(PrincipalFilter) -> Vec<PrincipalView> = principals::view::list(&PrincipalSet::Services);
     "service show": Read, Admins;
         service_show(NameRequest) -> PrincipalDetail = principals::view::show("service");
     "service disable": Change, Admins;
@@ -355,8 +359,8 @@ operations! {
         host_add(HostRequest) -> PrincipalView = principals::manage::add_host();
     "host set": Change, Admins;
         host_set(HostRequest) -> Receipt = principals::manage::set_host();
-    "host list": Read, Admins, ["name"];
-        host_list(Empty) -> Vec<PrincipalView> = principals::view::list("host");
+    "host list": Read, Admins;
+        host_list(PrincipalFilter) -> Vec<PrincipalView> = principals::view::list(&PrincipalSet::Hosts);
     "host show": Read, Admins;
         host_show(NameRequest) -> PrincipalDetail = principals::view::show("host");
     "host disable": Change, Admins;
@@ -370,9 +374,9 @@ operations! {
     "role add": Change, Admins;
         role_add(NameRequest) -> Receipt = principals::roster::add_role();
     "role list": Read, Admins, ["name"];
-        role_list(Empty) -> Vec<RosterView> = principals::roster::list(&ROLES);
+        role_list(MemberLimit) -> Vec<RosterView> = principals::roster::list(&ROLES);
     "role show": Read, Admins;
-        role_show(NameRequest) -> RosterView = principals::roster::show(&ROLES);
+        role_show(RosterRequest) -> RosterView = principals::roster::show(&ROLES);
     "role disable": Change, Admins;
         role_disable(NameRequest) -> Receipt = principals::roster::set(&ROLES, Disabled);
     "role enable": Change, Admins;
@@ -382,9 +386,9 @@ operations! {
     "group add": Change, Admins;
         group_add(GroupRequest) -> Receipt = principals::roster::add_group();
     "group list": Read, Admins, ["name"];
-        group_list(Empty) -> Vec<RosterView> = principals::roster::list(&GROUPS);
+        group_list(MemberLimit) -> Vec<RosterView> = principals::roster::list(&GROUPS);
     "group show": Read, Admins;
-        group_show(NameRequest) -> RosterView = principals::roster::show(&GROUPS);
+        group_show(RosterRequest) -> RosterView = principals::roster::show(&GROUPS);
     "group disable": Change, Admins;
         group_disable(NameRequest) -> Receipt = principals::roster::set(&GROUPS, Disabled);
     "group enable": Change, Admins;
@@ -397,15 +401,15 @@ operations! {
         cert_revoke(CertRevocation) -> Receipt = members::cert::revoke();
     "token issue": Change, Users;
         token_issue(TokenIssue) -> NewToken = principals::token::issue();
-    "token list": Read, Users, ["id"];
-        token_list(Empty) -> Vec<TokenView> = principals::token::list();
+    "token list": Read, Users;
+        token_list(PageRequest) -> Vec<TokenView> = principals::token::list();
     "token revoke": Change, Users;
         token_revoke(TokenRevocation) -> Receipt = principals::token::revoke();
     "s3 token": Change, Users;
         s3_token(S3Token) -> NewToken = principals::s3::token();
     "s3 key add": Change, Admins;
         s3_key_add(S3KeyRequest) -> NewKey = principals::s3::add_key();
-    "s3 key list": Read, Admins, ["access_key"];
+    "s3 key list": Read, Admins;
         s3_key_list(S3KeyFilter) -> Vec<KeyView> = principals::s3::keys();
     "s3 key revoke": Change, Users;
         s3_key_revoke(S3KeyRevocation) -> Receipt = principals::s3::revoke_key();
@@ -418,8 +422,8 @@ operations! {
 
     "keys status": Read, Admins;
         keys_status(Empty) -> KeyServiceView = keys::show::status();
-    "keys list": Read, Admins, ["id"];
-        keys_list(Empty) -> Vec<VolumeKeysView> = keys::show::list();
+    "keys list": Read, Admins;
+        keys_list(PageRequest) -> Vec<VolumeKeysView> = keys::show::list();
     "keys rotate": Job, Admins;
         keys_rotate(RotateRequest) -> Rotation = keys::retire::rotate();
     "shred": Job, Admins;

@@ -16,6 +16,7 @@ use dfs_admin::operation::{Kind, Operation};
 use dfs_admin::report::Transcript;
 use dfs_backup::Location;
 use dfs_command::{ClusterFile, Failure, Outcome, config, files, now};
+use dfs_common::wire::listing::PrincipalSet;
 use dfs_common::wire::members::{Confidential, Delegation, GuestRequest, GuestResponse, Revoked};
 use dfs_common::{CertificateIssue, ErrorCode, NodeName, Principal, Principals, Role, UserId};
 use dfs_crypto::PeerIdentity;
@@ -36,6 +37,9 @@ const TERM_MIN: Duration = Duration::from_hours(11);
 
 /// Earlier key servers do not delegate.
 const FIRST_PROTOCOL: u32 = 37;
+
+/// Users whose roles are fetched together. One more is fetched when that user calls.
+const CALLERS_MAX: usize = 1_000;
 
 const CERTIFICATES_MAX: usize = 4_096;
 
@@ -77,6 +81,7 @@ pub struct Caller {
 
 #[derive(Debug, Default)]
 struct Roster {
+    /// Of principals, only those who have called lately.
     known: Option<(Principals, Revoked)>,
     asked: Option<Instant>,
     is_current: bool,
@@ -178,12 +183,17 @@ impl Callers {
             }
             dfs_client::members::check_expiry(&identity, now()).map_err(refused)?;
             let mut roster = self.roster.lock().await;
-            // A user may have just been added or enabled.
+            // A user may have just been added or enabled, or not have called lately.
             if roster.asked.is_none_or(|at| at.elapsed() >= ROSTER_KEPT)
                 || (roster.is_current && self.standing(&roster, identity).is_none())
             {
+                let earlier = roster
+                    .known
+                    .iter()
+                    .flat_map(|(known, _)| known.all.iter().map(|it| it.id));
+                let callers = UserId::of(name).into_iter().chain(earlier).take(CALLERS_MAX).collect();
                 let this = Arc::clone(self);
-                let fetched = on_thread(|| Box::pin(async move { this.fetch_roster().await })).await;
+                let fetched = on_thread(|| Box::pin(async move { this.fetch_roster(callers).await })).await;
                 (roster.asked, roster.is_current) = (Some(Instant::now()), fetched.is_ok());
                 match fetched {
                     Ok(known) => roster.known = Some(known),
@@ -204,11 +214,16 @@ impl Callers {
         })
     }
 
-    async fn fetch_roster(&self) -> Outcome<(Principals, Revoked)> {
+    async fn fetch_roster(&self, callers: Vec<UserId>) -> Outcome<(Principals, Revoked)> {
         let admin = self.admin(None)?;
         let client = admin.client().await?;
         admin
-            .run(async { Ok((client.principals().await?, client.revoked().await?)) })
+            .run(async {
+                Ok((
+                    client.principals_in(PrincipalSet::Numbered(callers)).await?,
+                    client.revoked().await?,
+                ))
+            })
             .await
     }
 
@@ -222,6 +237,10 @@ impl Callers {
         let Some(id) = UserId::of(identity.name) else {
             return Some(Standing::User);
         };
+        // While the cluster is down, somebody new may try what their own certificate allows.
+        if !roster.is_current && known.all.iter().all(|it| it.id != id) {
+            return Some(Standing::User);
+        }
         let Principal { user, kind, .. } = known.present().find(|it| it.id == id && !it.user.disabled)?;
         // A mapped host's roles are for access lists. Its root has no privileges.
         if kind.map().is_some() {

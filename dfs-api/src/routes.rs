@@ -67,9 +67,13 @@ fn refuse(problem: &Problem, notes: &[String]) -> Response {
         .into_response()
 }
 
-fn answer(mut result: Value, page: Option<Page>, notes: &[String]) -> Response {
-    let next = page.and_then(|it| it.cut(&mut result));
-    reply(200, &json!({"result": result, "notes": notes, "next": next}))
+/// `page` cuts a list that the operation has returned whole.
+fn answer(mut result: Value, page: Option<Page>, transcript: &Transcript) -> Response {
+    let next = page.map_or_else(|| transcript.next_page(), |it| it.cut(&mut result));
+    reply(
+        200,
+        &json!({"result": result, "notes": transcript.notes(), "next": next}),
+    )
 }
 
 async fn read_fields(head: &Parts, body: Body) -> Result<Fields, Problem> {
@@ -167,7 +171,7 @@ impl Api {
             })?;
         let until = credentials.identity().term.until;
         let result = json!({"token": token::issue_token(&credentials, until)?, "until": output::utc(until)});
-        Ok(answer(result, None, &[]))
+        Ok(answer(result, None, &Transcript::default()))
     }
 
     async fn call(
@@ -201,7 +205,7 @@ impl Api {
             tracing::info!(caller = %owner, operation = operation.name, "a request to the API");
         }
         let work = |transcript| self.callers.run(caller, operation, values, transcript);
-        let (ending, notes) = if key.is_some() || operation.kind == Kind::Job {
+        let (ending, transcript) = if key.is_some() || operation.kind == Kind::Job {
             let job = self.jobs.start(owner, operation.name, key, work)?;
             if operation.kind == Kind::Job {
                 return Ok((
@@ -210,14 +214,14 @@ impl Api {
                 )
                     .into_response());
             }
-            (job.end().await, job.transcript.notes())
+            (job.end().await, job.transcript.clone())
         } else {
             let transcript = Transcript::default();
-            (work(transcript.clone()).await, transcript.notes())
+            (work(transcript.clone()).await, transcript)
         };
         Ok(ending.map_or_else(
-            |problem| refuse(&problem, &notes),
-            |result| answer(result, page, &notes),
+            |problem| refuse(&problem, &transcript.notes()),
+            |result| answer(result, page, &transcript),
         ))
     }
 
@@ -231,7 +235,11 @@ impl Api {
         });
         let Some(id) = id else {
             let page = Page::take(&["began", "id"], &mut fields)?;
-            return Ok(answer(own.iter().map(|it| it.view()).collect(), page, &[]));
+            return Ok(answer(
+                own.iter().map(|it| it.view()).collect(),
+                page,
+                &Transcript::default(),
+            ));
         };
         let wait = fields
             .get("wait")

@@ -182,7 +182,12 @@ pub struct Manifest {
     pub path: String,
     pub(crate) snapshots: Vec<Snapshot>,
     pub root: Node,
+    /// The roles and groups, and the principals after those in `earlier_principals`.
     pub(crate) principals: BlobRef,
+    /// Lists of principals, if there are too many for one blob. They then follow the manifest in
+    /// its object.
+    #[serde(skip)]
+    pub(crate) earlier_principals: Vec<BlobRef>,
     /// The head of an exported trail, with a signed checkpoint.
     pub audit_header: Option<String>,
     pub(crate) audit: Vec<AuditPart>,

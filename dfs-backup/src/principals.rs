@@ -1,8 +1,11 @@
 //! Restores users, services, hosts, roles and groups, by their names. Their credentials belong to
 //! the old cluster, so each needs new ones.
 
+use std::collections::{HashMap, HashSet, VecDeque};
+
 use dfs_client::AdminClient;
-use dfs_common::{Principal, PrincipalChange, PrincipalKind, PrincipalName, Principals, Standing};
+use dfs_common::wire::import::{IMPORTED_MAX, ImportedUser};
+use dfs_common::{ErrorCode, Principal, PrincipalChange, PrincipalKind, PrincipalName, Principals, Standing};
 
 use crate::error::{Error, Result};
 use crate::format::Manifest;
@@ -49,6 +52,12 @@ struct Holder<'a> {
     standing: Standing,
 }
 
+impl<'a> Holder<'a> {
+    const fn key(&self) -> (&'static str, &'a PrincipalName, u32) {
+        (self.sort, self.name, self.number)
+    }
+}
+
 fn holders(principals: &Principals) -> Vec<Holder<'_>> {
     let holder = |sort, number, name, standing| Holder {
         sort,
@@ -72,23 +81,68 @@ fn holders(principals: &Principals) -> Vec<Holder<'_>> {
 fn find_clash(wanted: &Principals, present: &Principals, how: Principalship) -> Option<String> {
     let (wanted, present) = (holders(wanted), holders(present));
     let is_live = |it: &&Holder<'_>| it.standing != Standing::Removed;
-    let has_name = |one: &Holder<'_>, other: &Holder<'_>| (one.sort, one.name) == (other.sort, other.name);
-    let has = |all: &[Holder<'_>], one: &Holder<'_>| all.iter().any(|it| has_name(it, one) && it.number == one.number);
+    let names: HashSet<_> = wanted.iter().map(|it| (it.sort, it.name)).collect();
+    let [of_backup, of_cluster] = [&wanted, &present].map(|all| all.iter().map(Holder::key).collect::<HashSet<_>>());
+    let mut by_number: HashMap<_, Vec<&Holder<'_>>> = HashMap::new();
+    for it in wanted.iter().filter(is_live) {
+        by_number.entry((it.sort, it.number)).or_default().push(it);
+    }
     present.iter().filter(is_live).find_map(|here| {
-        let is_mirrored = how == Principalship::Mirror && wanted.iter().any(|it| has_name(it, here));
-        if is_mirrored || has(&wanted, here) {
+        let is_mirrored = how == Principalship::Mirror && names.contains(&(here.sort, here.name));
+        if is_mirrored || of_backup.contains(&here.key()) {
             return None;
         }
         // If a cluster that is no standby has both names, its administrator has chosen so.
-        let is_chosen = |it: &Holder<'_>| how == Principalship::AddMissing && has(&present, it);
-        let clashes = |it: &&Holder<'_>| (it.sort, it.number) == (here.sort, here.number) && !is_chosen(it);
-        let there = wanted.iter().filter(is_live).find(clashes)?;
+        let is_chosen = |it: &Holder<'_>| how == Principalship::AddMissing && of_cluster.contains(&it.key());
+        let there = by_number
+            .get(&(here.sort, here.number))?
+            .iter()
+            .find(|it| !is_chosen(it))?;
         let own_group = if here.sort == "uid" { " and an equal gid" } else { "" };
         Some(format!(
             "{0} {1} belongs to {2} in the backup, but to {3} in this cluster; change the {0} of {3}{own_group}",
             here.sort, here.number, there.name, here.name
         ))
     })
+}
+
+/// Adds the people at the front of these changes, many with each command. Those whom the cluster
+/// refuses that way stay there. Returns how many it has added.
+async fn import_first(admin: &AdminClient, changes: &mut VecDeque<PrincipalChange>) -> Result<usize> {
+    let person = |change: &PrincipalChange| match change.clone() {
+        PrincipalChange::Add(user, PrincipalKind::Person) => Some(ImportedUser {
+            name: user.name,
+            roles: Some(user.roles),
+            uid: Some(user.uid),
+            gid: Some(user.gid),
+            groups: Some(user.groups),
+            disabled: Some(user.disabled),
+        }),
+        _ => None,
+    };
+    let mut added = 0;
+    loop {
+        let people: Vec<_> = changes.iter().take(IMPORTED_MAX).map_while(person).collect();
+        let count = people.len();
+        if count < 2 {
+            return Ok(added);
+        }
+        let outcome = match admin.import_users(people).await {
+            // Its upgrade to protocol 37 is not finalized.
+            Err(error) if error.code == ErrorCode::BadMessage => return Ok(added),
+            outcome => outcome?,
+        };
+        added += outcome.added as usize;
+        let sent: Vec<_> = changes.drain(..count).collect();
+        for &(place, _) in outcome.refused.iter().rev() {
+            sent.get(place as usize)
+                .into_iter()
+                .for_each(|it| changes.push_front(it.clone()));
+        }
+        if !outcome.refused.is_empty() {
+            return Ok(added);
+        }
+    }
 }
 
 /// Returns how many principals it has added.
@@ -114,13 +168,14 @@ pub async fn restore_principals(
         tally.report("(the users)".to_owned(), clash);
     }
     let [mut changes, last] = of_roster(wanted, &present, how);
+    let by_name: HashMap<_, _> = present.all.iter().map(|it| (&it.user.name, it)).collect();
     for Principal {
         user, kind, standing, ..
     } in &wanted.all
     {
         let mut user = user.clone();
         user.roles.retain(|role| wanted.roster.has_role(role));
-        match (present.all.iter().find(|it| it.user.name == user.name), *standing) {
+        match (by_name.get(&user.name), *standing) {
             (None, Standing::Removed) => {}
             (Some(found), _) if found.standing == Standing::Removed => {}
             (None, _) => changes.push(PrincipalChange::Add(user, kind.clone())),
@@ -141,8 +196,10 @@ pub async fn restore_principals(
         }
     }
     // The last administrator can lose that role only after another has got it.
-    let (mut added, mut refused) = (0, Vec::new());
-    for change in changes {
+    let (mut added, mut refused, mut changes) = (0, Vec::new(), VecDeque::from(changes));
+    while !changes.is_empty() {
+        added += import_first(admin, &mut changes).await?;
+        let Some(change) = changes.pop_front() else { break };
         match admin.change_principals(change.clone()).await.map_err(Error::from) {
             Ok(id) => added += usize::from(id.is_some()),
             Err(error) if error.is_local() => refused.push(change),

@@ -51,7 +51,8 @@ pub(crate) async fn mark(
     mut visit: impl FnMut(Holder<'_>, BlobRef) + Send,
 ) -> Result<Vec<Error>> {
     let others = manifest.audit.iter().map(|part| ("the audit trail", part.blob));
-    for (what, blob) in others.chain([("the users", manifest.principals)]) {
+    let users = manifest.earlier_principals.iter().chain([&manifest.principals]);
+    for (what, blob) in others.chain(users.map(|&blob| ("the users", blob))) {
         seen.insert(blob);
         visit(Holder::Other(what), blob);
     }

@@ -168,12 +168,13 @@ impl Repository {
     }
 
     pub(crate) async fn get_sealed<T: DeserializeOwned>(&self, name: &str) -> Result<T> {
+        pack::decode(&name, &self.open_sealed(name).await?)
+    }
+
+    async fn open_sealed(&self, name: &str) -> Result<Vec<u8>> {
         let bytes = self.store.get(name).await?;
         let opened = self.sealer.open(name.as_bytes(), pack::body_of(&name, &bytes)?);
-        pack::decode(
-            &name,
-            &pack::decompress(&name, &opened.map_err(|_| Error::unreadable(&name))?)?,
-        )
+        pack::decompress(&name, &opened.map_err(|_| Error::unreadable(&name))?)
     }
 
     /// The oldest first.
@@ -188,7 +189,22 @@ impl Repository {
     }
 
     pub async fn manifest(&self, id: &str) -> Result<Manifest> {
-        self.get_sealed(&format!("backups/{id}")).await
+        let name = format!("backups/{id}");
+        let bytes = self.open_sealed(&name).await?;
+        match pack::decode::<(Manifest, Vec<BlobRef>)>(&name, &bytes) {
+            Ok((manifest, earlier_principals)) => Ok(Manifest {
+                earlier_principals,
+                ..manifest
+            }),
+            Err(_) => pack::decode(&name, &bytes),
+        }
+    }
+
+    pub(crate) async fn put_manifest(&self, name: &str, manifest: &Manifest) -> Result<()> {
+        match &manifest.earlier_principals[..] {
+            [] => self.put_sealed(name, manifest).await,
+            earlier => self.put_sealed(name, &(manifest, earlier)).await,
+        }
     }
 
     /// All that can be read, the oldest first, and the errors of the others.
@@ -322,7 +338,12 @@ impl Repository {
     }
 
     pub async fn principals(&self, manifest: &Manifest) -> Result<Principals> {
-        self.value(manifest.principals).await
+        let (mut principals, mut earlier): (Principals, _) = (self.value(manifest.principals).await?, Vec::new());
+        for &blob in &manifest.earlier_principals {
+            earlier.extend(self.value::<Vec<dfs_common::Principal>>(blob).await?);
+        }
+        principals.all.splice(..0, earlier);
+        Ok(principals)
     }
 
     /// The segments of the audit trail, the oldest first.

@@ -85,6 +85,7 @@ fn damaged_manifests_and_pages_cause_no_panic() {
             volume: Some(Box::default()),
         }),
         principals: BLOB,
+        earlier_principals: Vec::new(),
         audit_header: None,
         audit: Vec::new(),
         skipped: 0,

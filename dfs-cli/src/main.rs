@@ -130,6 +130,7 @@ fn command(cli: &Cli) -> Outcome {
         Verb::Verify(arguments) => verify::run(arguments),
         Verb::Policy(verb) => policy::run(verb),
         Verb::User(UserVerb::Any(verb)) => users::run(verb, &users::USERS),
+        Verb::User(UserVerb::Import(arguments)) => principals::import::run(arguments),
         Verb::User(UserVerb::Login(verb)) => members::ways::set(verb),
         Verb::Service(verb) => users::run(verb, &users::SERVICES),
         Verb::Host(verb) => users::run(verb, &users::HOSTS),

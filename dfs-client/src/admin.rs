@@ -7,6 +7,7 @@ mod events;
 mod gateways;
 mod health;
 mod keys;
+mod listing;
 mod observe;
 mod reason;
 mod replicas;

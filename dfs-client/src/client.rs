@@ -27,7 +27,7 @@ use std::time::Duration;
 use dfs_common::wire::meta::{ClusterStatus, MetaRequest};
 use dfs_common::wire::namespace::{Attributes, Caller, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead};
 use dfs_common::wire::upgrade::UpgradeRequest;
-use dfs_common::{ClusterId, InodeId, Result};
+use dfs_common::{ClusterId, InodeId, Result, TokenId};
 use dfs_tasks::inline::{self, StartOutcome};
 use dfs_tasks::trace;
 use parking_lot::Mutex;
@@ -46,6 +46,8 @@ use crate::network::ClientNetwork;
 #[derive(Clone)]
 pub struct Client {
     shared: Arc<Shared>,
+    /// See [`Client::for_visitor`].
+    pub(crate) visitor: Option<TokenId>,
 }
 
 /// An open directory. Its fsync reports each refused change in it once.
@@ -79,7 +81,7 @@ pub(crate) struct WeakClient(Weak<Shared>);
 
 impl WeakClient {
     pub(crate) fn upgrade(&self) -> Option<Client> {
-        self.0.upgrade().map(|shared| Client { shared })
+        self.0.upgrade().map(|shared| Client { shared, visitor: None })
     }
 }
 
@@ -103,6 +105,7 @@ impl Client {
     pub(crate) fn new(shared: Shared) -> Self {
         Self {
             shared: Arc::new(shared),
+            visitor: None,
         }
     }
 
@@ -162,8 +165,17 @@ impl Client {
         &self.shared.leader
     }
 
+    /// The answer, if this mount has it. What the session knows says nothing about a visitor.
+    fn known(&self, read: &NamespaceRead) -> Option<Result<NamespaceAnswer>> {
+        self.mount().session.known(read).filter(|_| self.visitor.is_none())
+    }
+
     pub(crate) async fn ask(&self, read: NamespaceRead) -> Result<NamespaceAnswer> {
-        self.mount().session.ask(read, self.mount().deadline()).await
+        let (session, deadline) = (&self.mount().session, self.mount().deadline());
+        match self.visitor {
+            Some(token) => session.ask_for(token, read, deadline).await,
+            None => session.ask(read, deadline).await,
+        }
     }
 
     async fn change(&self, caller: Caller, op: NamespaceOp) -> Result<NamespaceChange> {

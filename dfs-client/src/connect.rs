@@ -37,16 +37,19 @@ const RETURN_EVERY: Duration = Duration::from_secs(1);
 const KEYS_WAIT: Duration = Duration::from_secs(15);
 
 /// Where a client's session comes from.
-enum Origin {
+pub(crate) enum Origin {
     New,
+    /// The session acts as the user whose S3 key or bearer token this is.
     Visitor(TokenId),
+    /// Each request names such a token.
+    Visitors,
     Resumed(Box<Handover>),
 }
 
 impl Client {
     /// Opens a session and fetches the routing table.
     pub async fn connect(options: ClientOptions) -> Result<Self> {
-        Self::connect_for(options, None).await
+        Self::connect_from(options, Origin::New).await
     }
 
     /// Continues the session of an earlier program, or opens another if that has ended.
@@ -56,12 +59,7 @@ impl Client {
         Self::connect_from(options, Origin::Resumed(Box::new(handover))).await
     }
 
-    /// With `visitor`, the session acts as the user whose S3 key or bearer token that is.
-    pub(crate) async fn connect_for(options: ClientOptions, visitor: Option<TokenId>) -> Result<Self> {
-        Self::connect_from(options, visitor.map_or(Origin::New, Origin::Visitor)).await
-    }
-
-    async fn connect_from(mut options: ClientOptions, origin: Origin) -> Result<Self> {
+    pub(crate) async fn connect_from(mut options: ClientOptions, origin: Origin) -> Result<Self> {
         let deadline = Instant::now() + options.deadline;
         let cluster = options.config.cluster_id()?;
         let endpoint = bind(&mut options.config, &options.credentials, options.listen).await?;
@@ -102,6 +100,7 @@ impl Client {
         let (visitor, handover) = match &origin {
             Origin::New => (None, None),
             Origin::Visitor(token) => (Some(*token), None),
+            Origin::Visitors => (Some(TokenId::of_user(UserId::ANONYMOUS)), None),
             Origin::Resumed(handover) => (None, Some(&**handover)),
         };
         let mut search = LeaderSearch::new(options.config.meta_addresses());
@@ -115,6 +114,7 @@ impl Client {
             token: options.token.clone(),
             is_user: visitor.is_some() || UserId::of(options.credentials.name()).is_some(),
             visitor,
+            is_shared: matches!(origin, Origin::Visitors),
         };
         let service = network.group(Role::Keys, options.config.key_addresses());
         let keys = Keys::new(cluster, options.keyring, service);

@@ -4,10 +4,13 @@ use std::time::Duration;
 
 use dfs_common::wire::gateway::{GatewayAnswer, GatewayRequest};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
-use dfs_common::{Result, TokenId, UserId};
+use dfs_common::wire::namespace::{Attributes, NamespaceAnswer};
+use dfs_common::wire::visit::{Purpose, VisitRequest};
+use dfs_common::{InodeId, Result, TokenId, UserId};
 use tokio::time::Instant;
 
 use crate::client::Client;
+use crate::connect::Origin;
 use crate::leader::mismatch;
 use crate::options::ClientOptions;
 
@@ -15,7 +18,35 @@ use crate::options::ClientOptions;
 impl Client {
     /// A session of the user whose token this is. The caller must have checked that user's proof.
     pub async fn connect_as(options: ClientOptions, token: TokenId) -> Result<Self> {
-        Self::connect_for(options, Some(token)).await
+        Self::connect_from(options, Origin::Visitor(token)).await
+    }
+
+    /// One session for any number of callers; see [`Self::for_visitor`]. It is the anonymous
+    /// user's, so a request that names no caller has no rights.
+    pub async fn connect_for_visitors(options: ClientOptions) -> Result<Self> {
+        Self::connect_from(options, Origin::Visitors).await
+    }
+
+    /// This client of [`Self::connect_for_visitors`], as the user whose token this is. The caller
+    /// must have checked that user's proof.
+    ///
+    /// It reads the namespace, stages and commits. It caches nothing, so the group checks every
+    /// call. To read a file, call [`Self::check_open`], and open it with the host's own client.
+    #[must_use]
+    pub fn for_visitor(&self, token: TokenId) -> Self {
+        let mut client = self.clone();
+        client.visitor = Some(token);
+        client
+    }
+
+    /// Succeeds if the visitor may use the file in this way, and has the audit trail record that.
+    pub async fn check_open(&self, inode: InodeId, purpose: Purpose) -> Result<Attributes> {
+        let (token, request) = (self.visitor.ok_or_else(mismatch)?, VisitRequest::Open(inode, purpose));
+        let mount = self.mount();
+        match mount.session.visit(token, request, mount.deadline()).await?.pop() {
+            Some(Ok(NamespaceAnswer::Attributes(attributes))) => Ok(attributes),
+            _ => Err(mismatch()),
+        }
     }
 
     pub async fn ask_as_gateway(&self, request: GatewayRequest, time: Duration) -> Result<GatewayAnswer> {

@@ -4,6 +4,7 @@
 use dfs_common::inline::{INLINE_MAX_BYTES, InlineContent, SealedBlock};
 use dfs_common::wire::inline::{FoundFile, InlineAnswer, InlineRequest};
 use dfs_common::wire::namespace::{Attributes, NamespaceAnswer};
+use dfs_common::wire::visit::VisitRequest;
 use dfs_common::{BlockIndex, ChunkIndex, Error, ErrorCode, InodeId, Level, Result, RetryClass, ValidName};
 use dfs_net::BoxFuture;
 
@@ -82,7 +83,13 @@ impl Client {
         if mount.inline_limits.get(Region::Cluster).is_some() {
             return Ok(None);
         }
-        let answers = mount.session.lookup_inline(parent, name, xattr, mount.deadline()).await;
+        let answers = if let Some(token) = self.visitor {
+            let (name, xattr) = (name.clone(), xattr.to_vec());
+            let lookup = VisitRequest::Lookup { parent, name, xattr };
+            mount.session.visit(token, lookup, mount.deadline()).await
+        } else {
+            mount.session.lookup_inline(parent, name, xattr, mount.deadline()).await
+        };
         let mut answers = answers.unwrap_or_else(|error| vec![Err(error)]).into_iter();
         let attributes = match answers.next() {
             Some(Ok(NamespaceAnswer::Attributes(attributes))) => mount.view(attributes),

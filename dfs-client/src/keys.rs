@@ -4,6 +4,7 @@
 //! Invariant: a new file's key is wrapped by a version that was fetched in the same session. The
 //! key service waits for sessions, so one that has ended may have missed a rotation.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -39,6 +40,16 @@ const DIRECTORIES: NonZeroUsize = NonZeroUsize::new(16_384).unwrap();
 
 /// How often a file's key and its volume's KEKs are fetched again, if rotations keep overtaking.
 const ROUNDS: u32 = 3;
+
+/// Fetches of different volumes that may run at a time.
+const TURNS: usize = 32;
+
+/// Volumes whose KEKs are fetched again when they may be outdated: those that were used last. Each
+/// fetch gets an audit record, so the others are dropped, and fetched at their next use.
+const REFRESHED_MAX: usize = 256;
+
+/// With the KEKs of more volumes, the same happens at once. Each takes about half a kilobyte.
+const VOLUMES_MAX: usize = 1 << 18;
 
 type Ciphers = LruCache<(VolumeId, DataId), (WrappedKey, Arc<BlockCipher>)>;
 
@@ -78,6 +89,7 @@ struct KekFetch {
     is_due: bool,
     /// What was announced before it began.
     revision: KeyRevision,
+    used: Instant,
 }
 
 struct KeyCache {
@@ -94,8 +106,8 @@ struct KeyCache {
 pub struct Keys {
     cluster: ClusterId,
     service: Option<GroupLeader>,
-    /// One fetch at a time, so that an old answer never replaces a newer one.
-    turn: Semaphore,
+    /// One fetch of a volume at a time, so that an old answer never replaces a newer one.
+    turns: [Semaphore; TURNS],
     known: Mutex<KeyCache>,
     outdated: Notify,
     ciphers: Mutex<Ciphers>,
@@ -111,7 +123,7 @@ impl Keys {
         Self {
             cluster,
             service,
-            turn: Semaphore::new(1),
+            turns: std::array::from_fn(|_| Semaphore::new(1)),
             known: Mutex::new(KeyCache {
                 ring,
                 fetched: BTreeMap::new(),
@@ -186,7 +198,8 @@ impl Keys {
             let fetched = known.fetched.get_mut(&binding.volume);
             let fetched = fetched.filter(|fetched| fetched.claim.session == session);
             let fetched = fetched.ok_or(Reason::NotFetched(binding.volume))?;
-            fetched.is_due = fetched.current_until <= Instant::now();
+            fetched.used = Instant::now();
+            fetched.is_due = fetched.current_until <= fetched.used;
         } else if known.announced > KeyRevision(0) {
             return Err(Reason::NotConfigured.into());
         }
@@ -219,9 +232,12 @@ impl Keys {
             return Err(Reason::Shredded(inode).into());
         }
         // The lock is kept, so that no cipher is added after its version was dropped.
-        let known = self.known.lock();
+        let mut known = self.known.lock();
         if self.service.is_some() && !known.ring.has(volume, key.version()) {
             return Ok(None);
+        }
+        if let Some(fetched) = known.fetched.get_mut(&volume) {
+            fetched.used = Instant::now();
         }
         let cipher = known.ring.file_cipher(self.binding(volume, data), key);
         let cipher = Arc::new(cipher.map_err(|error| {
@@ -251,7 +267,7 @@ impl Keys {
         let (inode, volume) = (attributes.inode, attributes.volume);
         let mut key = file.key.clone();
         for _ in 0..ROUNDS {
-            let turn = self.turn(deadline).await?;
+            let turn = self.turn(volume, deadline).await?;
             if self.known.lock().ring.current(volume) < key.version() {
                 self.fetch(&turn, KeyClaim { session, volume, inode }, KeyUse::Open, deadline)
                     .await?;
@@ -321,7 +337,7 @@ impl Keys {
                 )
         };
         match self
-            .fetch(&self.turn(deadline).await?, claim, KeyUse::Open, deadline)
+            .fetch(&self.turn(claim.volume, deadline).await?, claim, KeyUse::Open, deadline)
             .await
         {
             Err(error) if is_refusal(error.code) => Ok(()),
@@ -339,7 +355,7 @@ impl Keys {
         if self.is_prepared(claim) {
             return Ok(());
         }
-        let turn = self.turn(deadline).await?;
+        let turn = self.turn(claim.volume, deadline).await?;
         if self.is_prepared(claim) {
             return Ok(());
         }
@@ -353,8 +369,8 @@ impl Keys {
         }
     }
 
-    async fn turn(&self, deadline: Instant) -> Result<SemaphorePermit<'_>> {
-        let turn = timeout_at(deadline, self.turn.acquire()).await;
+    async fn turn(&self, volume: VolumeId, deadline: Instant) -> Result<SemaphorePermit<'_>> {
+        let turn = timeout_at(deadline, self.turns[volume.0 as usize % TURNS].acquire()).await;
         Ok(turn.ok().and_then(Result::ok).ok_or(Reason::Waiting)?)
     }
 
@@ -379,6 +395,12 @@ impl Keys {
                 current_until: Instant::now() + Duration::from_secs(answer.current_for_s.into()),
                 is_due: false,
                 revision,
+                used: self
+                    .known
+                    .lock()
+                    .fetched
+                    .get(&volume)
+                    .map_or_else(Instant::now, |it| it.used),
             };
             self.set(volume, Keks::receive(&recipient, volume, &answer.keks)?, Some(fetched));
             Ok(())
@@ -404,7 +426,7 @@ impl Keys {
         let mut known = self.known.lock();
         known.announced = known.announced.max(announced);
         let is_old = |fetched: &KekFetch| fetched.is_due || fetched.claim.session != session;
-        if known.followed < known.announced || known.fetched.values().any(is_old) {
+        if known.followed < known.announced || known.fetched.len() > VOLUMES_MAX || known.fetched.values().any(is_old) {
             self.outdated.notify_one();
         }
     }
@@ -424,25 +446,33 @@ impl Keys {
         if self.service.is_none() {
             return Err(Reason::NotConfigured.into());
         }
-        let turn = self.turn(deadline).await?;
-        let (announced, all) = {
+        let (announced, is_full, kept_since) = {
             let known = self.known.lock();
-            (known.announced, known.fetched.clone())
+            let uses = known.fetched.values().map(|it| Reverse(it.used));
+            let mut uses: Vec<_> = uses.collect();
+            let last_kept = (uses.len() > REFRESHED_MAX).then(|| uses.select_nth_unstable(REFRESHED_MAX - 1).1.0);
+            (known.announced, known.fetched.len() > VOLUMES_MAX, last_kept)
         };
-        for KekFetch {
-            claim,
-            is_due,
-            revision,
-            ..
-        } in all.into_values()
-        {
-            if revision < announced || is_due || claim.session != session {
+        // Each turn is taken once, so no fetch from before the announcement ends later.
+        for place in 0..TURNS {
+            let turn = self.turn(VolumeId(place as u32), deadline).await?;
+            let is_outdated =
+                |it: &KekFetch| is_full || it.revision < announced || it.is_due || it.claim.session != session;
+            let is_wanted = |it: &&KekFetch| it.claim.volume.0 as usize % TURNS == place && is_outdated(it);
+            let all: Vec<_> = self.known.lock().fetched.values().filter(is_wanted).copied().collect();
+            for KekFetch {
+                claim, is_due, used, ..
+            } in all
+            {
+                if Some(used) < kept_since && claim.volume != VolumeId::DEFAULT {
+                    self.set(claim.volume, Keks::default(), None);
+                    continue;
+                }
                 let purpose = if is_due { KeyUse::Create } else { KeyUse::Open };
                 self.fetch_again(&turn, KeyClaim { session, ..claim }, purpose, deadline)
                     .await?;
             }
         }
-        drop(turn);
         reported.await?;
         self.known.lock().followed = announced;
         Ok(())

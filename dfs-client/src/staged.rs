@@ -12,6 +12,7 @@ use dfs_common::units::{BLOCK_SIZE_BYTES, MAX_IO_SIZE_BYTES, SEAL_SIZE_BYTES};
 use dfs_common::wire::namespace::{Attributes, Caller, FileAttributes, NamespaceOp, NewKey, NewMode};
 use dfs_common::wire::storage::Mutation;
 use dfs_common::wire::transaction::Atomic;
+use dfs_common::wire::visit::Purpose;
 use dfs_common::{
     ChainId, ChunkId, DataId, Epoch, ErrorCode, FileHandleId, InodeId, Level, Result, RetryClass, SessionId,
 };
@@ -229,6 +230,9 @@ impl Staged {
     /// Makes an empty file a clone of a whole open file. `false`: it has to be copied.
     pub async fn share(&mut self, caller: Caller, source: FileHandleId, length: u64) -> Result<bool> {
         let (client, inode) = (self.target.client.clone(), self.inode());
+        if client.visitor.is_some() {
+            return Ok(false);
+        }
         let mode = OpenMode {
             write: true,
             ..OpenMode::default()
@@ -268,7 +272,9 @@ impl Client {
             };
             let (session, deadline) = (&client.mount().session, client.mount().deadline());
             session.check_writable([directory])?;
-            let attributes = session.create_unnamed(Route::Unleased, caller, op, deadline).await?;
+            let attributes = session
+                .create_unnamed(Route::Unleased(client.visitor), caller, op, deadline)
+                .await?;
             Staged::new(OpenGuard(client.clone(), attributes.inode), attributes, 0).await
         })
         .await
@@ -296,7 +302,10 @@ impl Client {
         mount.session.hold(inode)?;
         let opened = OpenGuard(self.clone(), inode);
         mount.session.unreported(mount.deadline()).await;
-        let attributes = mount.fetch_attributes(inode, mount.deadline()).await?;
+        let attributes = match self.visitor {
+            Some(_) => self.check_open(inode, Purpose::Write).await?,
+            None => mount.fetch_attributes(inode, mount.deadline()).await?,
+        };
         mount.check_rights(&attributes, mode).await?;
         Staged::new(opened, attributes, offset).await
     }
@@ -320,7 +329,9 @@ impl Client {
                 Box::pin(async {
                     let _unpaused = session.unpaused().await;
                     let op = NamespaceOp::Atomic(Box::new(atomic));
-                    session.change_unleased(caller, op, client.mount().deadline()).await
+                    session
+                        .change_unleased((caller, client.visitor), op, client.mount().deadline())
+                        .await
                 })
             };
             // Replaced files count until their purge. Refused inline content comes again, staged.

@@ -84,6 +84,13 @@ impl IdMap {
         self.to_local(cluster).is_some()
     }
 
+    /// The first id of the cluster after the range that covers this one, if one does.
+    #[must_use]
+    pub fn after_range_of(&self, cluster: u32) -> Option<u32> {
+        let range = self.0.iter().find(|range| range.there().contains(&cluster))?;
+        Some(range.there().end().saturating_add(1))
+    }
+
     /// `own` is the id of the host itself.
     fn check(&self, own: u32) -> Result<(), Invalid<'static>> {
         if self.0.len() > ID_RANGES_MAX {

@@ -10,6 +10,15 @@ use crate::id_map::HostMap;
 /// Roles and groups together, with those that were removed.
 pub const ROSTER_MAX: usize = 8_192;
 
+/// The first uid that a user gets by default. Local users have lower ones.
+pub const FIRST_UID: u32 = 100_000;
+
+/// The first gid that a group gets by default. Local groups have lower ones.
+pub const FIRST_GID: u32 = 90_000;
+
+/// A default uid is above those of all users, apart from uids from this one on.
+pub const LARGE_UID: u32 = 1 << 31;
+
 /// What kind of principal a [`User`] is. The group checks the requests of all in the same way.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PrincipalKind {

@@ -46,17 +46,19 @@ fn parse(words: &[Word]) -> Result<(&'static Operation, clap::ArgMatches), Strin
 }
 
 impl Commands {
-    pub(crate) async fn json(&self, words: &[Word]) -> Result<Value, String> {
+    /// The answer, and where its list goes on.
+    pub(crate) async fn json(&self, words: &[Word]) -> Result<(Value, Option<String>), String> {
         if words == Word::of(JOBS) {
             let jobs = self.api.jobs.of(self.caller.identity.name);
-            return Ok(jobs.iter().map(|it| it.view()).collect());
+            return Ok((jobs.iter().map(|it| it.view()).collect(), None));
         }
         let (operation, values) = parse(words)?;
+        let transcript = Transcript::default();
         let answer = self
             .api
             .callers
-            .run(self.caller.clone(), operation, values, Transcript::default());
-        answer.await.map_err(|it| it.message)
+            .run(self.caller.clone(), operation, values, transcript.clone());
+        Ok((answer.await.map_err(|it| it.message)?, transcript.next_page()))
     }
 
     /// The answer for people, or else the error.

@@ -66,6 +66,7 @@ fn has_duty(machine: &Value, duty: &str) -> bool {
 }
 
 const REPOSITORY: Input = ("Repository", "to", "s3://bucket/dfs");
+const SEARCH: Input = ("Search", "search", "part of a name or path");
 const PASSPHRASE: Input = ("Passphrase", "passphrase", "");
 
 const FINDINGS: [Column; 5] = [
@@ -186,7 +187,7 @@ pub(crate) const PAGES: &[Page] = &[
         ]),
     ]).live(),
     Page::new("Data", "volumes", "Volumes", &[
-        Section::table("Volumes", "volume list", "", &[
+        Section::table("Volumes", "volume list --search={search} --after={after}", "", &[
             ("Path", "path", Link("/quotas?path=")), ("Used", "used_bytes", ShareOf("limit_bytes")),
             ("Files and directories", "used_inodes", CountOf("limit_inodes")),
             ("Opens are recorded", "records_opens", Text),
@@ -204,9 +205,9 @@ pub(crate) const PAGES: &[Page] = &[
         Section::table("Removals", "removal list", "", &[
             ("Path", "path", Text), ("State", "state", Text), ("Names removed", "removed_entries", Text), ("Error", "error", Text),
         ]).each(&[Action::new("Cancel", "removal cancel {/path}").when(|it| it["state"] == "running")]),
-    ]).live(),
+    ]).asks(&[SEARCH]).live(),
     Page::new("Data", "quotas", "Quotas", &[
-        Section::table("Users and groups", "quota list {/path}", "", &[
+        Section::table("Users and groups", "quota list {/path} --after={quota_after}", "", &[
             ("Kind", "kind", Text), ("Id", "id", Text), ("Name", "name", Text),
             ("Used", "used_bytes", ShareOf("limit_bytes")), ("Files and directories", "used_inodes", CountOf("limit_inodes")),
         ]).all(&[
@@ -215,10 +216,10 @@ pub(crate) const PAGES: &[Page] = &[
             Action::new("Limit a group", "quota set {/path} --group={group!} --bytes={bytes} --inodes={inodes}")
                 .with(&[("Group", "group", "a name or gid"), LIMITS[0], LIMITS[1]]),
         ]),
-        Section::table("Choose a volume", "volume list", "", &[
+        Section::table("Choose a volume", "volume list --search={search} --after={after}", "", &[
             ("Path", "path", Link("/quotas?path=")), ("Used", "used_bytes", ShareOf("limit_bytes")),
         ]),
-    ]),
+    ]).asks(&[SEARCH]),
     Page::new("Data", "snapshots", "Snapshots", &[
         Section::table("Snapshots", "snapshot list", "/snapshots", &[
             ("Volume", "volume_path", Text), ("Name", "name", Text), ("Made", "created_at", Text), ("By", "made_by", Text),
@@ -263,7 +264,7 @@ pub(crate) const PAGES: &[Page] = &[
     Page::new("Data", "gateways", "Gateways", &[
         Section::table("S3 gateways", "status", "/gateways", &[("Name", "name", Text), ("State", "state", State)])
             .or("None runs. Start one with: dfs gateway"),
-        Section::table("Access keys", "s3 key list", "", &[
+        Section::table("Access keys", "s3 key list --search={search} --after={after}", "", &[
             ("User", "user", Text), ("Key", "access_key", Text), ("May", "permissions", Text), ("Issued", "issued", Text),
             ("Until", "until", Text),
         ]).each(&[
@@ -278,9 +279,9 @@ pub(crate) const PAGES: &[Page] = &[
             Action::new("Set a rate", "s3 limit set {rate} --user={user} --role={role}")
                 .with(&[("Requests a second", "rate", "500, or unlimited"), ("For the user", "user", ""), ("Or the role", "role", "")]),
         ]),
-    ]).live(),
+    ]).asks(&[SEARCH]).live(),
     Page::new("Access", "users", "Users and roles", &[
-        Section::table("Users", "user list", "", &[
+        Section::table("Users", "user list --search={search} --after={after}", "", &[
             ("Name", "name", Link("/audit?user=")), ("Roles", "roles", Text), ("Uid", "uid", Text), ("Groups", "groups", Text),
             ("Disabled", "disabled", Text),
         ]).each(&[
@@ -307,7 +308,7 @@ pub(crate) const PAGES: &[Page] = &[
         ]).all(&[Action::new("Add a role", "role add {name}").with(&[("Name", "name", "")])]),
         Section::table("Groups", "group list", "", &[("Name", "name", Text), ("Gid", "gid", Text), ("Members", "members", Text)])
             .all(&[Action::new("Add a group", "group add {name}").with(&[("Name", "name", "")])]),
-    ]),
+    ]).asks(&[SEARCH]),
     Page::new("Access", "access", "Access lists", &[
         Section::table("What this user may do, and why", "acl explain {/path} --as={user!}", "", &[
             ("User", "user", Text), ("Read", "read", Text), ("Write", "write", Text), ("Execute", "execute", Text),
@@ -320,24 +321,24 @@ pub(crate) const PAGES: &[Page] = &[
             Action::new("Remove the list", "acl remove {/path}").when(|it| is_filled(&it["entries"]))
                 .warns("The list of the directory above applies again."),
         ]),
-        Section::table("Tokens", "token list", "", &[
+        Section::table("Tokens", "token list --search={search} --after={after}", "", &[
             ("Path", "path", Text), ("From", "user", Text), ("For", "holder", Text), ("May", "permissions", Text),
             ("Until", "until", Text),
         ]).each(&[Action::new("Revoke", "token revoke {id}").warns("Mounts with this token end now.")]),
-    ]).asks(&[("Path", "path", "/projects/plan.txt"), ("Why may this user?", "user", "a name")]).for_users(),
+    ]).asks(&[("Path", "path", "/projects/plan.txt"), ("Why may this user?", "user", "a name"), SEARCH]).for_users(),
     Page::new("Access", "keys", "Keys", &[
         Section::table("Key servers", "keys status", "/servers", &[
             ("Name", "name", Text), ("State", "state", State), ("Wrapper", "wrapper", Text),
             ("Has the master key", "has_master_key", Text), ("Problem", "problem", Text),
         ]),
-        Section::table("Keys of volumes", "keys list", "", &[
+        Section::table("Keys of volumes", "keys list --search={search} --after={after}", "", &[
             ("Volume", "path", Text), ("Version", "current", Text), ("Since", "current_since", Text),
             ("Versions", "versions", Count), ("Being retired", "retiring", Text),
         ]).each(&[
             Action::new("Rotate", "keys rotate {id}").when(|it| !is_filled(&it["retiring"]))
                 .warns("The old versions are destroyed once no file needs them."),
         ]),
-    ]).live(),
+    ]).asks(&[SEARCH]).live(),
     Page::new("Access", "audit", "Audit", &[
         Section::table("Records", "audit search --user={user} --since={since}", "", &[
             ("Time", "time", Text), ("By", "by", Text), ("Action", "action", Text), ("Path", "path", Text),

@@ -82,6 +82,8 @@ struct SectionView {
     command: String,
     content: Content,
     buttons: Vec<Button>,
+    /// The address at which its list goes on.
+    next_page: Option<String>,
 }
 
 #[derive(Debug, Template)]
@@ -119,13 +121,25 @@ impl PageRequest {
 
     /// The page's address with what was typed. `end` follows its name.
     fn address(&self, end: &str) -> String {
+        self.address_with(end, &self.query)
+    }
+
+    fn address_with(&self, end: &str, query: &Fields) -> String {
         let pair = |(key, value): (&String, &String)| format!("{}={}", in_address(key), in_address(value));
-        let query = self.query.iter().map(pair).join("&");
+        let query = query.iter().map(pair).join("&");
         format!(
             "/{}{end}{}{query}",
             self.page.name,
             if query.is_empty() { "" } else { "?" }
         )
+    }
+
+    /// Each list on a page has a key of its own for its cursor, which ends with `after`.
+    fn next_page(&self, section: &Section, cursor: &str) -> Option<String> {
+        let key = template::keys(section.command).find(|key| key.ends_with("after"))?;
+        let mut query = self.query.clone();
+        query.insert(key.to_owned(), cursor.to_owned());
+        Some(self.address_with("", &query))
     }
 
     pub(crate) async fn whole(&self, notice: Option<&Result<String, String>>) -> askama::Result<String> {
@@ -154,7 +168,10 @@ impl PageRequest {
             .into_iter()
             .map(async |words| (words.clone(), self.visitor.commands.json(words).await));
         let answers: BTreeMap<_, _> = join_all(answers).await.into_iter().collect();
-        let history = words(HISTORY).ok().and_then(|words| answers.get(&words)?.as_ref().ok());
+        let history = words(HISTORY)
+            .ok()
+            .and_then(|words| answers.get(&words)?.as_ref().ok())
+            .map(|(it, _)| it);
         let shown = wanted.iter().enumerate().filter_map(|(place, (section, words))| {
             let (command, answer) = match words {
                 Err(FieldError::Missing(_)) => return None,
@@ -163,12 +180,16 @@ impl PageRequest {
             };
             let buttons = answer
                 .as_ref()
-                .map(|all| self.buttons(section.of_all, all, &place.to_string()));
+                .map(|(all, _)| self.buttons(section.of_all, all, &place.to_string()));
             Some(SectionView {
                 section,
                 command,
                 buttons: buttons.unwrap_or_default(),
-                content: match (answer, section.body) {
+                next_page: answer
+                    .as_ref()
+                    .ok()
+                    .and_then(|(_, next)| self.next_page(section, next.as_ref()?)),
+                content: match (answer.as_ref().map(|(it, _)| it), section.body) {
                     (Err(error), _) => Content::Failed(error.clone()),
 
                     (Ok(all), Body::Table(columns)) => Content::Table(self.table((place, section), columns, all)),

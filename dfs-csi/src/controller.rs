@@ -72,6 +72,10 @@ impl Controller {
     }
 }
 
+fn size_of_volume(volume: &dfs_common::VolumeInfo) -> i64 {
+    volume.limits.bytes.unwrap_or(0).try_into().unwrap_or(i64::MAX)
+}
+
 impl Call<'_> {
     pub(crate) fn existing(&self, id: &str) -> Answer<Name> {
         self.layout.existing(id, |path| self.cluster.exists(path))
@@ -79,14 +83,22 @@ impl Call<'_> {
 
     /// The sizes of the driver's volumes, also of unfinished and deleted ones. 0: it has no limit.
     pub(crate) fn sizes(&self) -> Answer<BTreeMap<Name, i64>> {
-        let all = wait(self.cluster.admin().volume_list(&dfs_admin::messages::Empty {}))?.into_iter();
-        let own = all.filter_map(|it| {
-            Some((
-                self.layout.name_of(it.path.as_ref())?,
-                it.limit_bytes.unwrap_or(0).try_into().unwrap_or(i64::MAX),
-            ))
-        });
+        let all = wait(async { Ok(self.cluster.admin().client().await?.volumes().await?) })?.into_iter();
+        let own = all.filter_map(|it| Some((self.layout.name_of(it.path.as_ref())?, size_of_volume(&it))));
         Ok(own.collect())
+    }
+
+    /// The same for one. `None`: its directory is missing, or is no volume yet.
+    fn size(&self, name: &Name) -> Answer<Option<i64>> {
+        let path = self.layout.volume(name);
+        if !self.cluster.exists(&path)? {
+            return Ok(None);
+        }
+        let directory = wait(self.cluster.at(&path).look_up())?;
+        let volume = wait(async { Ok(self.cluster.admin().client().await?.volume(directory.volume).await?) })?;
+        Ok(volume
+            .filter(|it| it.root == directory.inode)
+            .map(|it| size_of_volume(&it)))
     }
 
     pub(crate) fn create(&self, request: &CreateVolume) -> Answer<OneVolume> {
@@ -108,7 +120,7 @@ impl Call<'_> {
         let _turn = self.busy.take(&name)?;
         if self.cluster.exists(&self.layout.data(&name))? {
             let found = wait(self.cluster.at(&self.layout.volume(&name)).xattr(ORIGIN))?;
-            bytes = self.sizes()?.get(&name).copied().unwrap_or(0);
+            bytes = self.size(&name)?.unwrap_or(0);
             let range = request.capacity_range.clone().unwrap_or_default();
             if origin != found[..] || bytes < range.required_bytes || (1..bytes).contains(&range.limit_bytes) {
                 return Err(Code::AlreadyExists.because(format!("{name} has another size, source or parameters")));
@@ -138,7 +150,7 @@ impl Call<'_> {
         // Users of the nodes have no business there.
         wait(self.cluster.at(&root).make_directories(0o700))?;
         self.remove_tree(&filling)?;
-        let verb = if self.sizes()?.contains_key(name) {
+        let verb = if self.size(name)?.is_some() {
             "volume set"
         } else {
             "volume create"
@@ -182,7 +194,7 @@ impl Call<'_> {
             return Ok(());
         }
         self.remove_tree(&self.layout.filling(name))?;
-        if !self.sizes()?.contains_key(name) {
+        if self.size(name)?.is_none() {
             return wait(self.cluster.at(&path).remove());
         } else if self.remove_scaffolding(name)? == 0 {
             self.cluster.run("volume remove", &path, &["--with-files".into()])?;
@@ -205,7 +217,7 @@ impl Call<'_> {
         ))?;
         let name = self.existing(&request.volume_id)?;
         let _turn = self.busy.take(&name)?;
-        let bytes = self.sizes()?.get(&name).map_or(wanted, |&present| present.max(wanted));
+        let bytes = self.size(&name)?.map_or(wanted, |present| present.max(wanted));
         self.cluster
             .run("volume set", &self.layout.volume(&name), &[format!("--bytes={bytes}")])?;
         Ok(Capacity { bytes })

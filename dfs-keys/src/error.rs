@@ -35,8 +35,12 @@ pub(crate) enum KeyError {
     Wrapper(String, Cause),
     #[error("the wrapper does not answer")]
     WrapperHangs,
-    #[error("the key service has keys for as many volumes as it can")]
+    #[error("the key service has keys for 4,096 volumes; more can get some after: dfs upgrade finalize")]
     TooManyVolumes,
+    #[error("volume {0} is removed, and so are its keys")]
+    VolumeEnded(VolumeId),
+    #[error("this works only after: dfs upgrade finalize")]
+    NotFinalized,
     #[error("volume {0} has too many key versions; wait for its rotation to end")]
     TooManyVersions(VolumeId),
     #[error("inode {0} is not a regular file")]
@@ -102,11 +106,11 @@ dfs_common::error_code!(KeyError {
     InUse | NeedsBackup | AwaitsBackup | TooManyVersions => Busy,
     File | Stopped => Internal,
     BadInvitation | BadBackup | NotWritten | BetterBackup | BackupFile | BadLogin => InvalidArgument,
-    NoSuchBackup => NotFound,
+    NoSuchBackup | VolumeEnded => NotFound,
     ProviderAway => Timeout,
     BadIdToken => InvalidArgument,
     ExpiredIdToken => SessionExpired,
-    NoProvider => NotSupported,
+    NoProvider | NotFinalized => NotSupported,
     Forbidden | Invalid | BadToken | WrongLogin | TooManyAttempts | Provider | NoSubject => Unauthorized,
     NotLeader => NotLeader,
     NoQuorum | Changed | NoMaster | TooFewWrappers => Unreachable,

@@ -299,7 +299,8 @@ impl KeyService {
                 let issue = self.metadata.issue(name).await.map_err(interrupted)?;
                 let has_predecessor = census.servers.contains_key(&name);
                 members.push((name, if has_predecessor { issue.next() } else { issue }));
-                changes.push(Change::Member(name, vault.members.entry(name).or_default().clone()));
+                changes.push(Change::Member(name, vault.member(name)));
+                vault.carry_out(Change::Member(name, vault.member(name)));
             }
             ticket.taken.push(Taken {
                 by: candidate.clone(),

@@ -17,7 +17,9 @@
 
 mod attempts;
 pub mod backup;
+mod ended;
 mod error;
+mod fetches;
 mod guests;
 mod join_tokens;
 mod joins;
@@ -38,6 +40,7 @@ mod service;
 mod updates;
 mod upkeep;
 mod vault;
+mod volume;
 mod wrapper;
 
 pub use server::KeyServer;

@@ -1,6 +1,7 @@
 //! Log-ins that wait for the identity provider.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use dfs_common::wire::members::Confidential;
 use dfs_common::wire::members::{Provider, ProviderOptions};
 use dfs_common::{Result, UserId};
 use dfs_net::BootInstant;
+use lru::LruCache;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -27,6 +29,9 @@ const POLLS_MAX: usize = 128;
 /// Anybody can show an ID token, so those make the provider's keys be fetched at most this often.
 const REFETCH_PAUSE: Duration = Duration::from_secs(5);
 
+/// Users whose last record is remembered. Another one gets a record sooner.
+const AUDITED_MAX: NonZeroUsize = NonZeroUsize::new(131_072).unwrap();
+
 /// When ID tokens last caused a fetch, and how that ended.
 type Refetch = Option<(BootInstant, Result<()>)>;
 
@@ -43,7 +48,7 @@ pub(crate) struct Logins {
     pub(crate) polls: Mutex<BTreeMap<[u8; 32], (BootInstant, Answer)>>,
     refetch: Arc<tokio::sync::Mutex<Refetch>>,
     /// When the audit trail last got a record of each user's ID token.
-    audited: Mutex<BTreeMap<UserId, BootInstant>>,
+    audited: Mutex<Option<LruCache<UserId, BootInstant>>>,
 }
 
 impl Logins {
@@ -116,13 +121,16 @@ impl Logins {
 
     /// An ID token can be shown again and again, which must not fill the audit trail.
     pub(crate) fn is_audited(&self, user: UserId) -> bool {
-        self.audited.lock().get(&user).is_some_and(|at| at.elapsed() < KEPT)
+        let all = self.audited.lock();
+        all.as_ref()
+            .and_then(|all| all.peek(&user))
+            .is_some_and(|at| at.elapsed() < KEPT)
     }
 
     pub(crate) fn note_audited(&self, user: UserId) {
         let mut all = self.audited.lock();
-        all.retain(|_, at| at.elapsed() < KEPT);
-        all.insert(user, BootInstant::now());
+        all.get_or_insert_with(|| LruCache::new(AUDITED_MAX))
+            .put(user, BootInstant::now());
     }
 
     pub(crate) async fn poll(

@@ -7,22 +7,34 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use dfs_common::wire::keys::{KekRange, KeyServerAnswer, KeyServerRequest};
+use dfs_common::wire::keys::{KekRange, KeyServerAnswer, KeyServerRequest, VOLUMES_TOGETHER};
 use dfs_common::{InodeId, KekVersion, Result, VolumeId};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, error};
 
 use crate::error::KeyError;
-use crate::retire::REST_TIMES;
 use crate::service::KeyService;
-use crate::vault::{Change, Vault, Volume};
+use crate::vault::{Change, Vault};
+use crate::volume::Volume;
 
 /// Between two comparisons, which count the files again.
 const EVERY: Duration = Duration::from_secs(5);
 const RETRY: Duration = Duration::from_millis(250);
 
+/// This never ends, so it rests this many times as long as it works.
+const REST_TIMES: u32 = 19;
+
+/// Volumes that are compared at a time. Under protocol 36 each page costs as much as all.
+const PAGE_VOLUMES: usize = 1_024;
+
+/// The versions that files may need and the vault lacks, by volume.
+type Doubts = BTreeMap<VolumeId, (KekRange, BTreeSet<KekVersion>)>;
+
 /// The versions that were handed out after the last one that the vault has.
 fn missing(vault: &Vault, id: VolumeId, range: KekRange) -> BTreeSet<KekVersion> {
+    if vault.has_ended(id) {
+        return BTreeSet::new();
+    }
     let last = vault.volumes.get(&id).map_or(KekVersion::FILES_KEY, Volume::current);
     (last.next().0..=range.highest.0).map(KekVersion).collect()
 }
@@ -62,11 +74,9 @@ impl KeyService {
         }
     }
 
-    async fn compare(&self) -> Result<()> {
-        let ranges = self.metadata.ranges().await?;
+    async fn compare_page(&self, ranges: &BTreeMap<VolumeId, KekRange>, doubted: &mut Doubts) -> Result<()> {
         let (vault, _) = self.opened().await?;
-        let mut doubted = BTreeMap::new();
-        for (&id, &range) in &ranges {
+        for (&id, &range) in ranges {
             // Up to format 16, the metadata group did not note what was handed out.
             if let Some(version) = vault
                 .volumes
@@ -84,8 +94,27 @@ impl KeyService {
                 self.catch_up(id, range).await?;
             }
             versions.extend(vault.lost.get(&id).into_iter().flatten());
-            doubted.extend((!versions.is_empty()).then_some((id, (range, versions))));
+            // A report has room for no more.
+            if !versions.is_empty() && doubted.len() < VOLUMES_TOGETHER {
+                doubted.insert(id, (range, versions));
+            }
         }
+        Ok(())
+    }
+
+    async fn compare(&self) -> Result<()> {
+        let (mut doubted, mut first) = (Doubts::new(), VolumeId(0));
+        loop {
+            let began = Instant::now();
+            let ranges = self.metadata.ranges(first, PAGE_VOLUMES).await?;
+            self.compare_page(&ranges, &mut doubted).await?;
+            match ranges.keys().nth(PAGE_VOLUMES - 1) {
+                Some(last) => first = VolumeId(last.0 + 1),
+                None => break,
+            }
+            sleep((began.elapsed() * REST_TIMES).min(EVERY)).await;
+        }
+        let (vault, _) = self.opened().await?;
         self.lost
             .lock()
             .get_or_insert_with(|| doubted.keys().map(|&id| (id, None)).collect());
@@ -94,7 +123,7 @@ impl KeyService {
             let has_keys = vault.volumes.contains_key(&id);
             // Mounts must not go on making files that nobody can read after them.
             if let Some(last) = versions.last().filter(|last| has_keys && range.floor <= **last) {
-                self.refresh_mounts(id).await?;
+                self.refresh_mounts(&[id]).await?;
                 self.metadata
                     .ask(KeyServerRequest::SetFloor {
                         volume: id,

@@ -1,5 +1,5 @@
-//! The vault as a state machine of consensus. It is small, so it lives in memory and is restored
-//! from snapshot and log at each start.
+//! The vault as a state machine of consensus. It has a kilobyte for each volume, so it lives in
+//! memory and is restored from snapshot and log at each start.
 
 use std::sync::Arc;
 
@@ -48,11 +48,7 @@ impl StateMachine for Machine {
             let at = self.position.lock();
             (at.clone(), Arc::clone(&self.vault.borrow()))
         };
-        let answers = vault
-            .answers
-            .iter()
-            .map(|(id, answer)| Change::Answered(*id, answer.clone()));
-        for (number, change) in (0_u64..).zip(vault.as_changes().chain(answers)) {
+        for (number, change) in (0_u64..).zip(vault.as_changes().chain(vault.passing_changes())) {
             sink(&[CHANGE, &number.to_be_bytes()].concat(), &codec::encode(&change)?)?;
         }
         sink(HEAD, &codec::encode(&(vault.revision, vault.master, &vault.provider))?)?;
@@ -69,10 +65,10 @@ impl StateMachine for Machine {
                 vault.carry_out(codec::decode(&value)?);
             } else if key.starts_with(MEMBER) {
                 let (name, member) = codec::decode(&value)?;
-                vault.members.insert(name, member);
+                vault.carry_out(Change::Member(name, member));
             } else {
                 let (id, volume) = codec::decode(&value)?;
-                vault.volumes.insert(id, volume);
+                vault.carry_out(Change::Volume(id, volume));
             }
         }
         let mut at = self.position.lock();

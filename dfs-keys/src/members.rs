@@ -25,6 +25,7 @@ use crate::updates::Requester;
 use crate::vault::{Change, Ticket, Vault};
 
 pub(crate) const TOKEN_MAX_S: u32 = 7 * 24 * 60 * 60;
+const CLAIM_MAX_BYTES: usize = 255;
 const OPTIONS_AAD: &[u8] = b"provider options";
 const SUBJECT_MAX_BYTES: usize = 255;
 const CLOCKS_MAY_DIFFER: Duration = Duration::from_mins(10);
@@ -186,6 +187,23 @@ impl KeyService {
         self.apply_once(by.1, changes).await
     }
 
+    pub(crate) async fn set_user_claim(&self, by: Requester, claim: String) -> Result<KeyResponse> {
+        let vault = self.current().await?;
+        self.provider_of(&vault)?;
+        if !vault.is_finalized && self.drop_ended().await.is_err() {
+            return Err(KeyError::NotFinalized.into());
+        }
+        if !(1..=CLAIM_MAX_BYTES).contains(&claim.len()) {
+            return Err(KeyError::BadLogin("the name of a claim has 1 to 255 bytes").into());
+        }
+        self.record(
+            by,
+            MemberEvent::SetLogin(format!("the claim {claim:?} names users at gateways")),
+        )
+        .await?;
+        self.apply_once(by.1, vec![Change::UserClaim(claim)]).await
+    }
+
     /// Tells a gateway whose ID token it was shown.
     pub(crate) async fn web_identity(&self, gateway: NodeName, token: &str) -> Result<KeyResponse> {
         let vault = self.current().await?;
@@ -194,7 +212,12 @@ impl KeyService {
         if claims.has_expired(Duration::ZERO) {
             return Err(KeyError::ExpiredIdToken.into());
         }
-        let user = vault.by_subject(&claims.sub).and_then(|(name, _)| UserId::of(name));
+        let mut user = vault.by_subject(&claims.sub).and_then(|(name, _)| UserId::of(name));
+        if let (None, Some(name)) = (user, vault.user_claim.as_ref().and_then(|claim| claims.name_in(claim))) {
+            // A user who has a subject is nobody else, whatever name that one may choose.
+            let named = self.metadata.person(name).await?;
+            user = named.filter(|&id| vault.member(id.into()).subject.is_none());
+        }
         let user = user.ok_or_else(|| KeyError::NoSubject(claims.sub.clone()))?;
         let name = NodeName::from(user);
         // Refuses a disabled user.

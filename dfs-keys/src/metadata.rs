@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use dfs_common::wire::keys::{Announcement, KekRange, KeyEvent, KeyOfFile, KeyServerAnswer, KeyServerRequest};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, Once, Update, UpdateId};
-use dfs_common::{CertificateIssue, InodeId, NodeName, Result, Role, VolumeId};
+use dfs_common::{CertificateIssue, ErrorCode, InodeId, NodeName, PrincipalName, Result, Role, UserId, VolumeId};
 use dfs_net::GroupLeader;
 use tokio::time::Instant;
 
@@ -47,9 +47,26 @@ impl Metadata {
         self.call(&request).await.map(drop)
     }
 
-    pub(crate) async fn ranges(&self) -> Result<BTreeMap<VolumeId, KekRange>> {
-        match self.ask(KeyServerRequest::Ranges).await? {
-            KeyServerAnswer::Ranges(ranges) => Ok(ranges),
+    /// Of at most `limit` volumes that have had keys, from `first` on.
+    pub(crate) async fn ranges(&self, first: VolumeId, limit: usize) -> Result<BTreeMap<VolumeId, KekRange>> {
+        let page = KeyServerRequest::RangesFrom {
+            first,
+            limit: limit as u32,
+        };
+        let answer = match self.ask(page).await {
+            // A server of protocol 36 sends all.
+            Err(error) if error.code == ErrorCode::BadMessage => self.ask(KeyServerRequest::Ranges).await,
+            answer => answer,
+        };
+        match answer? {
+            KeyServerAnswer::Ranges(mut ranges) => Ok(ranges.split_off(&first).into_iter().take(limit).collect()),
+            _ => Err(KeyError::Unexpected.into()),
+        }
+    }
+
+    pub(crate) async fn person(&self, name: PrincipalName) -> Result<Option<UserId>> {
+        match self.ask(KeyServerRequest::Person(name)).await? {
+            KeyServerAnswer::Person(found) => Ok(found),
             _ => Err(KeyError::Unexpected.into()),
         }
     }
@@ -71,7 +88,7 @@ impl Metadata {
     /// That of an operator, an administrator with a user's number, also ends with the user's.
     pub(crate) async fn issue(&self, name: NodeName) -> Result<CertificateIssue> {
         let (own, user) = (self.own_issue(name).await?, NodeName::new(Role::Client, name.number));
-        if name.role != Role::Admin || dfs_common::UserId::of(user).is_none() {
+        if name.role != Role::Admin || UserId::of(user).is_none() {
             return Ok(own);
         }
         Ok(CertificateIssue(own.0.saturating_add(self.own_issue(user).await?.0)))

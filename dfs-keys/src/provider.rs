@@ -5,8 +5,8 @@
 use std::sync::OnceLock;
 use std::time::{Duration, SystemTime};
 
-use dfs_common::Cause;
 use dfs_common::wire::members::{Confidential, Prompt, Provider, ProviderOptions};
+use dfs_common::{Cause, PrincipalName};
 use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{AlgorithmFamily, DecodingKey, Validation};
 use oauth2::basic::{
@@ -114,9 +114,26 @@ struct Keys {
 pub(crate) struct Claims {
     pub(crate) sub: String,
     exp: f64,
+    #[serde(flatten)]
+    others: serde_json::Map<String, serde_json::Value>,
 }
 
 impl Claims {
+    /// The name of a user in this claim. Providers let people type any address, so one counts only
+    /// if the provider says that it has verified it.
+    pub(crate) fn name_in(&self, claim: &str) -> Option<PrincipalName> {
+        let is_verified = self
+            .others
+            .get("email_verified")
+            .is_some_and(|it| it == true || it == "true");
+        let text = match claim {
+            "sub" => &self.sub,
+            "email" if !is_verified => return None,
+            _ => self.others.get(claim)?.as_str()?,
+        };
+        text.parse().ok()
+    }
+
     pub(crate) fn has_expired(&self, leeway: Duration) -> bool {
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         self.exp <= now.saturating_sub(leeway).as_secs_f64()

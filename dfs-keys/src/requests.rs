@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use dfs_common::config::Pacing;
 use dfs_common::wire::keys::{
     Envelope, KeyClaim, KeyEvent, KeyRequest, KeyResponse, KeyServerAnswer, KeyServerRequest, KeyServerStatus, KeyUse,
-    Master, PublicKey, VolumeKeks,
+    Master, PublicKey, VOLUMES_TOGETHER, VolumeKeks,
 };
 use dfs_common::wire::members::{Confidential, GuestRequest, GuestResponse};
 use dfs_common::wire::meta::UpdateId;
@@ -74,7 +74,7 @@ fn authorize(peer: NodeName, request: &KeyRequest) -> Result<(), KeyError> {
         KeyRequest::Fetch { .. } => (&[Role::Client, Role::Admin], "have the keys of a volume"),
         KeyRequest::Observe(_) => (&[Role::Admin], "read logs and spans"),
         KeyRequest::SignToken(_) => (&[Role::Client, Role::Admin], "have a token signed"),
-        KeyRequest::Status => (&[Role::Admin, Role::Keys], "see the state of the keys"),
+        KeyRequest::Status | KeyRequest::StatusFrom { .. } => (&[Role::Admin, Role::Keys], "see the state of the keys"),
         KeyRequest::Store { .. } => (&[Role::Admin, Role::Keys], "provide a master key"),
         KeyRequest::Update(_) | KeyRequest::JoinTokens => (&[Role::Admin], "admit members or change keys"),
         KeyRequest::Backup { .. } | KeyRequest::Backups(_) => (&[Role::Admin], "back up the keys"),
@@ -107,7 +107,8 @@ impl KeyService {
                 let body = self.consensus.handle(MetaId(peer.number), kind, &body).await?;
                 Ok(KeyResponse::Consensus { body })
             }
-            KeyRequest::Status => Ok(KeyResponse::Status(Box::new(self.status()))),
+            KeyRequest::Status => Ok(self.status(VolumeId(0), VOLUMES_TOGETHER)),
+            KeyRequest::StatusFrom { first, limit } => Ok(self.status(first, limit as usize)),
             KeyRequest::Store { master, key } => self.store(peer, master, &key).await,
             KeyRequest::Lend { id, to } => {
                 let key = self.masters.key(id).ok_or(KeyError::NoMaster)?;
@@ -156,15 +157,19 @@ impl KeyService {
         }
     }
 
-    fn status(&self) -> KeyServerStatus {
+    fn status(&self, first: VolumeId, limit: usize) -> KeyResponse {
         let (vault, leads) = (self.known(), self.leads());
         let progress = self.progress.lock().clone();
-        let volumes = vault.volumes.iter().map(|(&id, volume)| {
-            let mut status = volume.status();
-            status.progress = progress.get(&id).filter(|_| leads).cloned();
-            (id, status)
-        });
-        KeyServerStatus {
+        let volumes = vault
+            .volumes
+            .range(first..)
+            .take(limit.min(VOLUMES_TOGETHER))
+            .map(|(&id, volume)| {
+                let mut status = volume.status();
+                status.progress = progress.get(&id).filter(|_| leads).cloned();
+                (id, status)
+            });
+        KeyResponse::Status(Box::new(KeyServerStatus {
             report: self.report(),
             leads,
             recipient: self.recipient.public_key(),
@@ -179,7 +184,7 @@ impl KeyService {
                 .collect(),
             has_files_key: self.ring.has(VolumeId::DEFAULT, KekVersion::FILES_KEY),
             volumes: volumes.collect(),
-        }
+        }))
     }
 
     async fn store(&self, peer: NodeName, master: Master, key: &Envelope) -> Result<KeyResponse> {
@@ -201,7 +206,9 @@ impl KeyService {
 
     async fn fetch(&self, asker: NodeName, claim: KeyClaim, purpose: KeyUse, to: PublicKey) -> Result<KeyResponse> {
         // Otherwise every attempt of a client that waits would be recorded.
-        self.opened().await?;
+        if self.opened().await?.0.has_ended(claim.volume) {
+            return Err(KeyError::VolumeEnded(claim.volume).into());
+        }
         let range = self.metadata.range(KeyServerRequest::Permit { asker, claim }).await?;
         let (id, has_had_keys) = (claim.volume, range.floor >= KekVersion::FILES_KEY);
         // The servers may have been started without their disks. New keys would mix with the old.
@@ -209,8 +216,7 @@ impl KeyService {
             return Err(KeyError::VolumeLost(id).into());
         }
         self.catch_up(id, range).await?;
-        self.change_member(asker, |member| Ok(member.fetched.insert(id)))
-            .await?;
+        self.note_fetch(asker, id).await?;
         let fetched = self.change(id, |volume, master| {
             let now = self.now();
             if purpose == KeyUse::Create && volume.current_for_s(now) == 0 {

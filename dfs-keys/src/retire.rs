@@ -9,23 +9,28 @@
 //!
 //! If there are backups, all this waits for one that has the successor. An earlier one would no
 //! longer open the files.
+//!
+//! Many volumes take steps 1, 4 and 5 together, because a new master key seals the keys of all.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::keys::{
-    Destruction, KeyEvent, KeyOfFile, KeyReplacement, KeyServerAnswer, KeyServerRequest, Progress, list_versions,
+    Destruction, FILE_KEYS_MAX, KeyEvent, KeyOfFile, KeyReplacement, KeyServerAnswer, KeyServerRequest, Progress,
+    list_versions,
 };
 use dfs_common::wire::meta::UpdateId;
 use dfs_common::{InodeId, KekVersion, Result, VolumeId, codec};
-use dfs_crypto::{KeyBinding, Keyring};
+use dfs_crypto::{KeyBinding, Keyring, MasterKey};
+use futures_util::future::try_join_all;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use crate::error::KeyError;
 use crate::service::KeyService;
-use crate::vault::{Fate, Vault};
+use crate::vault::{Change, Vault};
+use crate::volume::{Fate, Volume};
 
 /// Pause before the next attempt, after a step has failed.
 const RETRY: Duration = Duration::from_secs(1);
@@ -33,18 +38,13 @@ const RETRY: Duration = Duration::from_secs(1);
 /// Interval between questions whether the mounts have fetched their keys.
 const MOUNTS_POLL: Duration = Duration::from_millis(200);
 
-/// A scan rests this many times as long as it works, so that clients hardly notice it.
-pub(crate) const REST_TIMES: u32 = 19;
+/// Volumes that take their steps together.
+const TOGETHER: usize = 256;
+
+/// What is scanned waits for no further volume after this long.
+const SCANNING_MAX: Duration = Duration::from_secs(10);
 
 type Fates = BTreeMap<KekVersion, Fate>;
-
-/// Volumes with something to do.
-fn unfinished(vault: &Vault) -> impl Iterator<Item = VolumeId> {
-    let volumes = vault.volumes.iter().filter(|(_, volume)| {
-        !volume.retiring.is_empty() || volume.destroyed.as_ref().is_some_and(|last| !last.is_announced)
-    });
-    volumes.map(|(&id, _)| id)
-}
 
 /// Runs for as long as the server does.
 pub(crate) async fn run(service: Arc<KeyService>) {
@@ -52,13 +52,22 @@ pub(crate) async fn run(service: Arc<KeyService>) {
     while leadership.wait_for(|now| now.is_self).await.is_ok() {
         service.progress.lock().clear();
         let work = async {
-            while vault.wait_for(|vault| unfinished(vault).next().is_some()).await.is_ok() {
-                let volumes: Vec<_> = unfinished(&service.known()).collect();
-                let mut is_stuck = false;
-                for id in volumes {
-                    let outcome = service.advance(id).await;
-                    is_stuck |= outcome.is_err();
-                    service.waits_for(id, outcome.err().map(|error| error.detail));
+            while vault.wait_for(|vault| !vault.unfinished.is_empty()).await.is_ok() {
+                let all: Vec<_> = service.known().unfinished.iter().copied().collect();
+                let (mut left, mut is_stuck) = (&all[..], false);
+                while !left.is_empty() {
+                    // Under protocol 36, the keys of all other volumes are in the same command.
+                    let vault = service.known();
+                    let most = if vault.is_finalized { TOGETHER } else { 1 };
+                    let (now, later) = left.split_at(vault.fitting(left, most));
+                    match service.advance(now).await {
+                        Ok(failed) => is_stuck |= failed > 0,
+                        Err(error) => {
+                            is_stuck = true;
+                            service.waits_for(now, Some(&error.detail));
+                        }
+                    }
+                    left = later;
                 }
                 if is_stuck {
                     sleep(RETRY).await;
@@ -73,63 +82,93 @@ pub(crate) async fn run(service: Arc<KeyService>) {
 }
 
 impl KeyService {
-    fn waits_for(&self, id: VolumeId, what: Option<String>) {
+    fn waits_for(&self, ids: &[VolumeId], what: Option<&str>) {
         let mut all = self.progress.lock();
-        let progress: &mut Progress = all.entry(id).or_default();
-        if what != progress.waits_for
-            && let Some(what) = &what
-        {
+        let is_news = |id: &&VolumeId| all.get(id).is_none_or(|it| it.waits_for.as_deref() != what);
+        if let Some((id, what)) = ids.iter().find(is_news).zip(what) {
             info!(volume = %id, "retiring keys waits: {what}");
         }
-        progress.needs_backup = what == Some(KeyError::NeedsBackup.to_string());
-        progress.waits_for = what;
+        let needs_backup = what == Some(&KeyError::NeedsBackup.to_string());
+        for &id in ids {
+            let progress: &mut Progress = all.entry(id).or_default();
+            (progress.needs_backup, progress.waits_for) = (needs_backup, what.map(str::to_owned));
+        }
     }
 
-    async fn advance(&self, id: VolumeId) -> Result<()> {
+    /// Takes the next steps for these volumes. Returns how many of them cannot go on.
+    async fn advance(&self, ids: &[VolumeId]) -> Result<usize> {
         let (vault, master) = self.opened().await?;
-        let volume = vault.volumes.get(&id).ok_or(KeyError::Changed)?;
-        if let Some(last) = volume.destroyed.as_ref().filter(|last| !last.is_announced) {
-            return self.announce_destruction(id, last).await;
+        let (mut destroyed, mut ready, mut failed) = (Vec::new(), Vec::new(), 0);
+        for (id, volume) in ids.iter().filter_map(|id| Some((*id, vault.volumes.get(id)?))) {
+            if let Some(last) = volume.destroyed.as_ref().filter(|last| !last.is_announced) {
+                destroyed.push((id, last));
+            } else if let Err(error) = self.backups.require(&vault, id, volume.current()).await {
+                self.waits_for(&[id], Some(&error.to_string()));
+                failed += 1;
+            } else if !volume.retiring.is_empty() {
+                ready.push(id);
+            }
         }
+        if !destroyed.is_empty() {
+            self.announce_destructions(&destroyed).await?;
+        }
+        if !ready.is_empty() {
+            self.refresh_mounts(&ready).await?;
+        }
+        let (mut scanned, mut began) = (BTreeMap::new(), Instant::now());
+        for (id, volume) in ready.iter().filter_map(|id| Some((*id, vault.volumes.get(id)?))) {
+            match self.scan(id, volume, &master).await {
+                Ok(fates) => scanned.extend(fates.map(|fates| (id, fates))),
+                Err(error) => {
+                    self.waits_for(&[id], Some(&error.detail));
+                    failed += 1;
+                }
+            }
+            if began.elapsed() >= SCANNING_MAX || Some(&id) == ready.last() {
+                // Without this loop, a wrapper that is missing would cause one scan after the other.
+                while let Err(error) = self.destroy(&scanned).await {
+                    let volumes: Vec<VolumeId> = scanned.keys().copied().collect();
+                    self.waits_for(&volumes, Some(&error.detail));
+                    sleep(RETRY).await;
+                }
+                (scanned, began) = (BTreeMap::new(), Instant::now());
+            }
+        }
+        Ok(failed)
+    }
+
+    /// Steps 2 and 3. Returns the versions that no file needs any more. `None`: the volume has to
+    /// begin again.
+    async fn scan(&self, id: VolumeId, volume: &Volume, master: &MasterKey) -> Result<Option<Fates>> {
         let Some(highest) = volume.retiring.keys().next_back() else {
-            return Ok(());
+            return Ok(None);
         };
-        let version = volume.current();
-        self.backups.require(&vault, id, version).await?;
-        let mut ring = self.ring.clone();
-        ring.set(id, volume.open(id, &master)?);
-        self.refresh_mounts(id).await?;
-        let range = self
-            .metadata
-            .range(KeyServerRequest::Issued { volume: id, version })
-            .await?;
+        let (version, mut ring) = (volume.current(), self.ring.clone());
+        ring.set(id, volume.open(id, master)?);
+        let issued = KeyServerRequest::Issued { volume: id, version };
+        let range = self.metadata.range(issued).await?;
         if range.highest > version {
-            return self.catch_up(id, range).await;
+            return self.catch_up(id, range).await.map(|()| None);
         }
         let floor = highest.next();
         self.metadata
             .ask(KeyServerRequest::SetFloor { volume: id, floor })
             .await?;
         self.replace_keys(id, &volume.retiring, &ring).await?;
-        // Without this loop, a wrapper that is missing would cause one scan after the other.
-        while let Err(error) = self.destroy(id, &volume.retiring).await {
-            self.waits_for(id, Some(error.detail));
-            sleep(RETRY).await;
-        }
-        Ok(())
+        Ok(Some(volume.retiring.clone()))
     }
 
     /// Returns when every mount of a host has the present keys, or has ended.
-    pub(crate) async fn refresh_mounts(&self, id: VolumeId) -> Result<()> {
+    pub(crate) async fn refresh_mounts(&self, ids: &[VolumeId]) -> Result<()> {
         let announcement = self.metadata.announce().await?;
         while let KeyServerAnswer::Behind(Some((session, label))) =
             self.metadata.ask(KeyServerRequest::Behind(announcement)).await?
         {
             let what = format!("the mount {label} to fetch its keys; if it hangs: dfs session evict {session}");
-            self.waits_for(id, Some(what));
+            self.waits_for(ids, Some(&what));
             sleep(MOUNTS_POLL).await;
         }
-        self.waits_for(id, None);
+        self.waits_for(ids, None);
         Ok(())
     }
 
@@ -152,12 +191,17 @@ impl KeyService {
             let replacements: Vec<_> = files.into_iter().filter_map(replacement).collect();
             let count = replacements.len() as u64;
             self.progress.lock().entry(volume).or_default().skipped += found - count;
-            if count > 0 {
-                self.metadata.ask(KeyServerRequest::Replace(replacements)).await?;
-                self.progress.lock().entry(volume).or_default().files += count;
+            let mut commands = Vec::new();
+            for some in replacements.chunks(FILE_KEYS_MAX) {
+                commands.push(self.metadata.ask(KeyServerRequest::Replace(some.to_vec())));
             }
+            try_join_all(commands).await?;
+            self.progress.lock().entry(volume).or_default().files += count;
             position = next;
-            sleep((began.elapsed() * REST_TIMES).min(RETRY)).await;
+            // The rest leaves the servers to their clients, and grows when they are busy.
+            if position.is_some() {
+                sleep((began.elapsed() / 2).min(RETRY)).await;
+            }
         }
         Ok(())
     }
@@ -185,44 +229,63 @@ impl KeyService {
         Some(KeyReplacement { inode, old: key, new })
     }
 
-    /// Does nothing if other versions have been retired since the scan began.
-    async fn destroy(&self, id: VolumeId, scanned: &Fates) -> Result<()> {
-        let is_done = |vault: &Vault| vault.volumes.get(&id).is_some_and(|volume| volume.retiring == *scanned);
-        let (before, _) = self.opened().await?;
-        if !is_done(&before) {
+    /// Leaves out a volume in which other versions have been retired since its scan began.
+    async fn destroy(&self, scanned: &BTreeMap<VolumeId, Fates>) -> Result<()> {
+        let done = |vault: &Vault| -> Vec<VolumeId> {
+            let is_done =
+                |id: &VolumeId, fates: &Fates| vault.volumes.get(id).is_some_and(|it: &Volume| it.retiring == *fates);
+            scanned
+                .iter()
+                .filter(|&(id, fates)| is_done(id, fates))
+                .map(|(&id, _)| id)
+                .collect()
+        };
+        let (before, old) = self.opened().await?;
+        let ids = done(&before);
+        if ids.is_empty() {
             return Ok(());
         }
         let custodians = before.master.and_then(|master| master.custodians);
         let (master, key) = self.next_master(before.master, custodians).await?;
-        let (vault, old) = self.opened().await?;
-        let Some(volume) = vault.volumes.get(&id).filter(|_| is_done(&vault)) else {
-            return Ok(());
-        };
-        let progress = self.progress.lock().get(&id).cloned().unwrap_or_default();
-        let volume = volume.without_retiring((id, &old), (master, &key), (&progress, self.now()))?;
-        let command = vault.rekey(Some(&old), (master, &key), Some((id, volume)))?;
-        if vault.master != before.master || !self.propose(&command).await? {
-            return Err(KeyError::Changed.into());
-        }
-        self.progress.lock().remove(&id);
+        self.switch_master(|vault| {
+            if vault.master != before.master || done(vault) != ids {
+                return Err(KeyError::Changed.into());
+            }
+            let mut changed = BTreeMap::new();
+            for (id, volume) in ids.iter().filter_map(|id| Some((*id, vault.volumes.get(id)?))) {
+                let progress = self.progress.lock().get(&id).cloned().unwrap_or_default();
+                changed.insert(
+                    id,
+                    volume.without_retiring((id, &old), (master, &key), (&progress, self.now()))?,
+                );
+            }
+            vault.rekey(Some(&old), (master, &key), &changed)
+        })
+        .await?;
+        self.progress.lock().retain(|id, _| !ids.contains(id));
         Ok(())
     }
 
-    async fn announce_destruction(&self, id: VolumeId, last: &Destruction) -> Result<()> {
-        info!(volume = %id, versions = list_versions(&last.versions), files = last.files, "keys are destroyed");
-        self.metadata
-            .record(
-                (last.by, UpdateId::of(&codec::encode(&(id, last))?)),
-                KeyEvent::Destroy(id, last.versions.clone()),
-            )
-            .await?;
-        self.refresh_mounts(id).await?;
-        let announced = self.change(id, |volume, _| {
-            if let Some(known) = volume.destroyed.as_mut().filter(|known| *known == last) {
-                known.is_announced = true;
-            }
-            Ok(())
-        });
-        announced.await
+    async fn announce_destructions(&self, all: &[(VolumeId, &Destruction)]) -> Result<()> {
+        let ids: Vec<_> = all.iter().map(|&(id, _)| id).collect();
+        for &(id, last) in all {
+            info!(volume = %id, versions = list_versions(&last.versions), files = last.files, "keys are destroyed");
+            let by = (last.by, UpdateId::of(&codec::encode(&(id, last))?));
+            self.metadata
+                .record(by, KeyEvent::Destroy(id, last.versions.clone()))
+                .await?;
+        }
+        self.refresh_mounts(&ids).await?;
+        self.commit(|vault| {
+            let announced = all.iter().filter_map(|&(id, last)| {
+                let mut volume = vault.volumes.get(&id)?.clone();
+                volume.destroyed.as_mut().filter(|known| *known == last)?.is_announced = true;
+                Some(Change::Volume(id, volume))
+            });
+            Ok(announced.collect())
+        })
+        .await?;
+        self.progress.lock().retain(|id, _| !ids.contains(id));
+        Ok(())
     }
 }

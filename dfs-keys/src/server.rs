@@ -31,7 +31,7 @@ use crate::report;
 use crate::reporter::Reporter;
 use crate::service::KeyService;
 use crate::wrapper::Wrapper;
-use crate::{lost, retire, upkeep};
+use crate::{ended, lost, retire, upkeep};
 
 /// Covers everything in the data directory. To change that, append an upgrade
 /// (docs/internals/compatibility.md).
@@ -129,6 +129,8 @@ impl KeyServer {
             reporter,
             backups: Backups::new(config.credentials.clone()),
             logins: Logins::default(),
+            turn: tokio::sync::Mutex::default(),
+            fetches: Mutex::default(),
             lost: Mutex::default(),
         });
         let stop = CancellationToken::new();
@@ -137,12 +139,7 @@ impl KeyServer {
             let (serving, until) = (serving.clone(), until.clone());
             async move { serving.serve(service, until).await }
         });
-        start_task("master", &service, &stop, upkeep::keep_master);
-        start_task("access", &service, &stop, upkeep::keep_access);
-        start_task("report", &service, &stop, report::run);
-        start_task("backup", &service, &stop, backup::run);
-        start_task("lost", &service, &stop, lost::run);
-        start_task("retire", &service, &stop, retire::run);
+        start_upkeep(&service, &stop);
         info!(%name, address = %endpoint.local_address(), "the key server is up");
         Ok(Self {
             name,
@@ -244,4 +241,14 @@ fn lock(path: &Path, cluster: ClusterId, name: NodeName) -> Result<LockedDirecto
         Unusable::DamagedNodeFile(error) => failed(Cause::context("node.json is damaged", error)),
         Unusable::Format(error) => failed(error.into()),
     })
+}
+
+fn start_upkeep(service: &Arc<KeyService>, stop: &CancellationToken) {
+    start_task("master", service, stop, upkeep::keep_master);
+    start_task("access", service, stop, upkeep::keep_access);
+    start_task("report", service, stop, report::run);
+    start_task("backup", service, stop, backup::run);
+    start_task("lost", service, stop, lost::run);
+    start_task("ended", service, stop, ended::run);
+    start_task("retire", service, stop, retire::run);
 }

@@ -1,6 +1,6 @@
 //! What the requests and tasks of a key server share, and how the leader changes the vault.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,7 +22,8 @@ use crate::logins::Logins;
 use crate::masters::Masters;
 use crate::metadata::Metadata;
 use crate::reporter::Reporter;
-use crate::vault::{Change, Command, Member, Vault, Volume};
+use crate::vault::{Change, Command, Member, RekeyStep, Vault};
+use crate::volume::Volume;
 
 const PROPOSE_DEADLINE: Duration = Duration::from_secs(3);
 
@@ -61,6 +62,10 @@ pub(crate) struct KeyService {
     pub(crate) reporter: Reporter,
     pub(crate) backups: Backups,
     pub(crate) logins: Logins,
+    /// Of two commands for one revision only one applies, so those who make them take turns.
+    pub(crate) turn: tokio::sync::Mutex<()>,
+    /// The fetches that wait for a turn. Whoever gets it notes them all.
+    pub(crate) fetches: Mutex<BTreeSet<(VolumeId, NodeName)>>,
     /// See `KeyReport::lost`. Only the leader knows it.
     pub(crate) lost: Mutex<Option<BTreeMap<VolumeId, Option<u64>>>>,
 }
@@ -127,6 +132,7 @@ impl KeyService {
         id: UpdateId,
         make: impl Fn(&Vault) -> Result<(Vec<Change>, KeyResponse)>,
     ) -> Result<KeyResponse> {
+        let _turn = self.turn.lock().await;
         loop {
             let vault = self.current().await?;
             if let Some(answer) = vault.answer(id) {
@@ -136,6 +142,18 @@ impl KeyService {
             changes.push(Change::Answered(id, answer.clone()));
             if self.propose(&vault.command(Change::Several(changes))).await? {
                 return Ok(answer);
+            }
+        }
+    }
+
+    /// Commits what `make` returns, if anything. It is called again if another change came between.
+    pub(crate) async fn commit(&self, make: impl Fn(&Vault) -> Result<Vec<Change>>) -> Result<()> {
+        let _turn = self.turn.lock().await;
+        loop {
+            let vault = self.current().await?;
+            let changes = make(&vault)?;
+            if changes.is_empty() || self.propose(&vault.command(Change::Several(changes))).await? {
+                return Ok(());
             }
         }
     }
@@ -152,11 +170,18 @@ impl KeyService {
         id: VolumeId,
         change: impl Fn(&mut Volume, &MasterKey) -> Result<T>,
     ) -> Result<T> {
+        let mut turn = None;
         loop {
             let (vault, master) = self.opened().await?;
             let mut volume = vault.volume(id, &master, self.now())?;
             let outcome = change(&mut volume, &master)?;
-            if vault.volumes.get(&id) == Some(&volume) || self.propose(&vault.put(id, volume)).await? {
+            if vault.volumes.get(&id) == Some(&volume) {
+                return Ok(outcome);
+            }
+            // Most calls change nothing, and must not wait for those that do.
+            if turn.is_none() {
+                turn = Some(self.turn.lock().await);
+            } else if self.propose(&vault.put(id, volume)).await? {
                 return Ok(outcome);
             }
         }
@@ -168,6 +193,7 @@ impl KeyService {
         name: NodeName,
         change: impl Fn(&mut Member) -> Result<T>,
     ) -> Result<T> {
+        let _turn = self.turn.lock().await;
         loop {
             let vault = self.current().await?;
             let mut member = vault.member(name);
@@ -183,14 +209,35 @@ impl KeyService {
     pub(crate) async fn rekey(&self, custodians: Option<PublicKey>, request: UpdateId) -> Result<()> {
         let before = self.known().master;
         let (master, key) = self.next_master(before, custodians).await?;
-        let vault = self.known();
-        let command = vault.rekey(self.master_of(&vault).as_ref(), (master, &key), None)?;
-        let command = command.and(Change::Answered(request, KeyResponse::Done));
-        if vault.master != before || vault.answer(request).is_some() || !self.propose(&command).await? {
-            return Err(KeyError::Changed.into());
-        }
+        let plan = |vault: &Vault| {
+            if vault.master != before || vault.answer(request).is_some() {
+                return Err(KeyError::Changed.into());
+            }
+            let old = self.master_of(vault);
+            Ok(match vault.rekey(old.as_ref(), (master, &key), &BTreeMap::new())? {
+                RekeyStep::Switch(command) => {
+                    RekeyStep::Switch(command.and(Change::Answered(request, KeyResponse::Done)))
+                }
+                stage @ RekeyStep::Stage(_) => stage,
+            })
+        };
+        self.switch_master(plan).await?;
         info!(master = %master.id, "a new master key is in use");
         Ok(())
+    }
+
+    /// Proposes the steps that `plan` returns, up to the one that puts a new master key to use.
+    /// That one is proposed only once.
+    pub(crate) async fn switch_master(&self, plan: impl Fn(&Vault) -> Result<RekeyStep>) -> Result<()> {
+        loop {
+            let _turn = self.turn.lock().await;
+            let vault = self.current().await?;
+            match plan(&vault)? {
+                RekeyStep::Stage(command) => drop(self.propose(&command).await?),
+                RekeyStep::Switch(command) if self.propose(&command).await? => return Ok(()),
+                RekeyStep::Switch(_) => return Err(KeyError::Changed.into()),
+            }
+        }
     }
 
     /// Makes the successor of a master key, and has a majority wrap it. It may be proposed only

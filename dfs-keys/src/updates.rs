@@ -3,17 +3,28 @@
 
 use std::collections::BTreeSet;
 
-use dfs_common::wire::keys::{KeyEvent, KeyReplacement, KeyResponse, KeyServerRequest, KeyUpdate, PublicKey};
+use dfs_common::wire::keys::{
+    KeyEvent, KeyReplacement, KeyResponse, KeyServerRequest, KeyUpdate, PublicKey, VOLUMES_TOGETHER,
+};
 use dfs_common::wire::meta::{Once, UpdateId};
 use dfs_common::{InodeId, KekVersion, NodeName, Result, RetryClass, VolumeId};
 use dfs_crypto::PeerIdentity;
+use futures_util::future::try_join_all;
 
 use crate::error::KeyError;
 use crate::service::KeyService;
-use crate::vault::{Change, Fate, Vault, Volume};
+use crate::vault::{Change, Vault};
+use crate::volume::{Fate, Volume};
 
 /// The sender of a request, and the id that all its copies have.
 pub(crate) type Requester = (NodeName, UpdateId);
+
+/// Volumes that one command rotates for a member.
+const ROTATED_TOGETHER: usize = 32;
+
+fn all_versions(volume: &Volume) -> BTreeSet<KekVersion> {
+    &volume.versions() | &[KekVersion::FILES_KEY].into()
+}
 
 impl KeyService {
     pub(crate) async fn update(&self, peer: PeerIdentity, Once { id, what }: Once<KeyUpdate>) -> Result<KeyResponse> {
@@ -34,6 +45,7 @@ impl KeyService {
             KeyUpdate::Dismiss(machine, before) => self.dismiss(Some(peer.name), &machine, before).await,
             KeyUpdate::SetLogin { user, name, change } => self.set_login(by, (user, name), change).await,
             KeyUpdate::SetProvider(provider, options) => self.set_provider(by, provider, options).await,
+            KeyUpdate::SetUserClaim(claim) => self.set_user_claim(by, claim).await,
             KeyUpdate::BackupStored(record) => self.note_backup(by, record).await,
             KeyUpdate::ForgetBackup(place) => self.forget_backup(by, place).await,
             KeyUpdate::AutomateBackups(plan) => self.automate_backups(by, plan).await,
@@ -48,6 +60,13 @@ impl KeyService {
         }
     }
 
+    async fn catch_up_with_metadata(&self, id: VolumeId) -> Result<()> {
+        match self.metadata.ranges(id, 1).await?.get(&id) {
+            Some(&range) => self.catch_up(id, range).await,
+            None => Ok(()),
+        }
+    }
+
     /// Marks the versions that `choose` names for destruction. It also names those in the answer.
     async fn retire(
         &self,
@@ -55,9 +74,7 @@ impl KeyService {
         (id, fate): (VolumeId, Fate),
         choose: impl Fn(&Volume) -> (BTreeSet<KekVersion>, BTreeSet<KekVersion>),
     ) -> Result<KeyResponse> {
-        if let Some(&range) = self.metadata.ranges().await?.get(&id) {
-            self.catch_up(id, range).await?;
-        }
+        self.catch_up_with_metadata(id).await?;
         let retire = |vault: &Vault| {
             let master = self.master_of(vault).ok_or(KeyError::NoMaster)?;
             let mut volume = vault.volume(id, &master, self.now())?;
@@ -79,25 +96,48 @@ impl KeyService {
             Fate::Erase => KeyEvent::ShredVolume(id),
         };
         self.metadata.record(by, event).await?;
-        let all = |volume: &Volume| (&volume.versions() | &[KekVersion::FILES_KEY].into(), volume.versions());
-        self.retire(by, (id, fate), all).await
+        self.retire(by, (id, fate), |volume| (all_versions(volume), volume.versions()))
+            .await
     }
 
+    /// A volume leaves the member's list in the command that rotates it. So a request that is
+    /// repeated, because a gateway has had too many for one, goes on where this one stops.
     async fn rotate_held(&self, (by, request): Requester, name: NodeName) -> Result<KeyResponse> {
-        let volumes = self.current().await?.member(name).fetched;
-        for &volume in &volumes {
-            self.retire_all((by, request.step(volume.0)), volume, Fate::Rewrap)
-                .await?;
+        let all = Vec::from_iter(self.current().await?.fetched_by(name));
+        let answer = KeyResponse::Rotating(all.iter().copied().take(VOLUMES_TOGETHER).collect());
+        let mut left = &all[..];
+        loop {
+            let (now, later) = left.split_at(self.known().fitting(left, ROTATED_TOGETHER));
+            let prepare = |id: VolumeId| async move {
+                self.metadata
+                    .record((by, request.step(id.0)), KeyEvent::Rotate(id))
+                    .await?;
+                self.catch_up_with_metadata(id).await
+            };
+            try_join_all(now.iter().copied().map(prepare).collect::<Vec<_>>()).await?;
+            let rotate = |vault: &Vault| {
+                let mut changes: Vec<_> = vault.withdraw(name, now).collect();
+                for &id in now
+                    .iter()
+                    .filter(|&&id| vault.has_fetched(name, id) && !vault.has_ended(id))
+                {
+                    let master = self.master_of(vault).ok_or(KeyError::NoMaster)?;
+                    let mut volume = vault.volume(id, &master, self.now())?;
+                    volume.retire((id, &master), (&all_versions(&volume), Fate::Rewrap), (by, self.now()))?;
+                    changes.push(Change::Volume(id, volume));
+                }
+                Ok(changes)
+            };
+            if later.is_empty() {
+                let answer = self.once(request, |vault| Ok((rotate(vault)?, answer.clone()))).await?;
+                if !all.is_empty() {
+                    let _ = self.metadata.announce().await;
+                }
+                return Ok(answer);
+            }
+            self.commit(rotate).await?;
+            left = later;
         }
-        let forget = |vault: &Vault| {
-            let mut member = vault.member(name);
-            member.fetched = &member.fetched - &volumes;
-            Ok((
-                vec![Change::Member(name, member)],
-                KeyResponse::Rotating(volumes.clone()),
-            ))
-        };
-        self.once(request, forget).await
     }
 
     /// The key is erased first, so that no later version ever wraps it. If this is interrupted, the

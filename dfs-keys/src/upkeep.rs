@@ -96,9 +96,7 @@ impl KeyService {
                 None => loaded.and(Err(KeyError::NoMaster.into())),
             };
         }
-        let destructions = vault.volumes.values().filter_map(|volume| volume.destroyed.as_ref());
-        let destruction = destructions.map(|it| it.generation).max().unwrap_or(0);
-        stored.and(self.masters.destroy_others(master.id, destruction).await)?;
+        stored.and(self.masters.destroy_others(master.id, vault.last_destruction()).await)?;
         self.backups.erase_seed()
     }
 

@@ -1,45 +1,47 @@
 //! The replicated state of the key service, and the commands that change it. It has no key in
 //! plaintext. The leader computes each change from one revision, and it applies only to that one.
+//!
+//! Readers keep the revision that they have begun with. The large tables are persistent trees, so
+//! a change copies only the path to its entry. No command grows with the number of volumes.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 
 use dfs_common::wire::backup::{BackupPlan, BackupRecord, Coverage};
-use dfs_common::wire::keys::{Destruction, KEK_VERSIONS_MAX, KeyResponse, Master, Progress, VolumeKeyStatus};
+use dfs_common::wire::keys::{KEK_VERSIONS_MAX, KeyResponse, Master, MasterId, VOLUMES_TOGETHER};
 use dfs_common::wire::members::{MemberKey, Provider};
 use dfs_common::wire::meta::UpdateId;
 use dfs_common::{CertificateIssue, KekVersion, NodeName, PrincipalName, Result, Timestamp, VolumeId};
+use dfs_crypto::MasterKey;
 use dfs_crypto::passphrase::PassphraseHash;
-use dfs_crypto::{Kek, Keks, MasterKey, VolumeKey};
+use itertools::Itertools;
+use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 use serde::{Deserialize, Serialize};
 
 use crate::error::KeyError;
+use crate::volume::Volume;
 
-/// The keys of this many volumes and all versions of one fit into a command.
-pub(crate) const VOLUMES_MAX: usize = 4_096;
+/// Answers that are remembered. Under protocol 36, one request may rotate every volume, and each
+/// of those has one.
+const ANSWERS_MAX: usize = 2 * VOLUMES_TOGETHER;
 
-/// Answers that are remembered. One request may rotate every volume, and each of those has one.
-const ANSWERS_MAX: usize = 2 * VOLUMES_MAX;
+/// With more keys of volumes to seal again, a new master key gets them in commands of their own.
+const UNSTAGED_MAX: usize = 1_024;
 
-/// Versions that daily changes leave free for rotations.
-const VERSIONS_SPARE: usize = 64;
-
-/// How long one version wraps the keys of new files. Shredding a file wraps the keys of all others
-/// of its version again.
-const VERSION_S: i64 = 24 * 60 * 60;
-
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Vault {
     pub(crate) revision: u64,
     /// `None` until the first leader has made one.
     pub(crate) master: Option<Master>,
-    pub(crate) volumes: BTreeMap<VolumeId, Volume>,
-    pub(crate) members: BTreeMap<NodeName, Member>,
+    pub(crate) volumes: Map<VolumeId, Volume>,
+    pub(crate) members: Map<NodeName, Member>,
     pub(crate) provider: Option<Provider>,
     /// Sealed, since they may contain passwords. Empty: the defaults.
     pub(crate) provider_options: Vec<u8>,
+    /// The claim of an ID token that has the name of its user.
+    pub(crate) user_claim: Option<String>,
     /// Those that administrators have made, by their places.
-    pub(crate) backups: BTreeMap<String, BackupRecord>,
+    pub(crate) backups: Map<String, BackupRecord>,
     pub(crate) backup_plan: Option<BackupPlan>,
     /// Versions that were handed out and are gone, for as long as files may need them.
     pub(crate) lost: BTreeMap<VolumeId, BTreeSet<KekVersion>>,
@@ -47,12 +49,27 @@ pub(crate) struct Vault {
     pub(crate) machine_tickets: BTreeMap<[u8; 32], crate::machine_ticket::MachineTicket>,
     /// The answers to the last updates, oldest first.
     pub(crate) answers: VecDeque<(UpdateId, KeyResponse)>,
+    /// The upgrade to protocol 37 is finalized, so every server knows the changes from then on.
+    pub(crate) is_finalized: bool,
+    /// Who may have the keys of each volume, besides [`Member::fetched`].
+    holders: Set<(VolumeId, NodeName)>,
+    /// Runs of volumes whose keys are dropped for good: the first and the last one.
+    ended: Map<VolumeId, VolumeId>,
+    /// Keys of volumes, sealed by a master key that is not in use yet.
+    staged: Option<(MasterId, Map<VolumeId, Vec<u8>>)>,
+
+    // These follow from the rest.
+    /// See [`Volume::is_unfinished`].
+    pub(crate) unfinished: Set<VolumeId>,
+    /// The volumes that have had a destruction, after the generation that it began.
+    destructions: Set<(u64, VolumeId)>,
+    subjects: Map<String, NodeName>,
 }
 
 /// What is known about the owner of a name in certificates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Member {
-    /// The volumes whose keys it may have.
+    /// The volumes whose keys it has fetched before the upgrade to protocol 37 was finalized.
     pub(crate) fetched: BTreeSet<VolumeId>,
     pub(crate) ticket: Option<Ticket>,
     /// The name with which a user logs in, and the two ways to do that.
@@ -74,26 +91,6 @@ pub(crate) struct Ticket {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Volume {
-    /// Sealed by the master key.
-    key: Vec<u8>,
-    /// Sealed by `key`. The last one is current, and is never retiring.
-    versions: BTreeMap<KekVersion, Vec<u8>>,
-    current_since: Timestamp,
-    pub(crate) retiring: BTreeMap<KekVersion, Fate>,
-    /// Who has retired a version last.
-    retired_by: Option<NodeName>,
-    pub(crate) destroyed: Option<Destruction>,
-}
-
-/// What becomes of the file keys that a retiring version wraps.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum Fate {
-    Rewrap,
-    Erase,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Command {
     revision: u64,
     change: Change,
@@ -102,7 +99,7 @@ pub(crate) struct Command {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Change {
     Volume(VolumeId, Volume),
-    /// A new master key, and the key of each volume sealed by it.
+    /// A new master key, and the key of each volume sealed by it, unless that is staged.
     Rekey {
         master: Master,
         keys: BTreeMap<VolumeId, Vec<u8>>,
@@ -119,6 +116,30 @@ pub(crate) enum Change {
     BackupPlan(Option<BackupPlan>),
     Lost(VolumeId, BTreeSet<KekVersion>),
     MachineTicket([u8; 32], Option<crate::machine_ticket::MachineTicket>),
+
+    // From protocol 37 on.
+    Finalized,
+    Fetched(Vec<(VolumeId, NodeName)>),
+    /// The keys that these members have had are retiring.
+    Withdrawn(Vec<(VolumeId, NodeName)>),
+    /// Drops the keys of the volumes from the first to the last of each pair.
+    Ended(Vec<(VolumeId, VolumeId)>),
+    /// Replaces what is staged for another master key.
+    Staged(MasterId, BTreeMap<VolumeId, Vec<u8>>),
+    /// More of what the backup at this place has.
+    Covered(String, Coverage),
+    UserClaim(String),
+}
+
+impl Change {
+    /// The changes that record a backup. Each fits into a command.
+    pub(crate) fn of_backup(record: BackupRecord) -> impl Iterator<Item = Self> {
+        let pieces = record.into_pieces().into_iter().enumerate();
+        pieces.map(|(number, it)| match number {
+            0 => Self::Backup(it.place.clone(), Some(it)),
+            _ => Self::Covered(it.place, it.covers),
+        })
+    }
 }
 
 impl Command {
@@ -131,8 +152,17 @@ impl Command {
     }
 }
 
-fn changes_of<K: Clone, V: Clone>(rows: &BTreeMap<K, V>, change: fn(K, V) -> Change) -> impl Iterator<Item = Change> {
-    rows.iter().map(move |(key, value)| change(key.clone(), value.clone()))
+fn changes_of<'a, K: Clone + 'a, V: Clone + 'a>(
+    rows: impl IntoIterator<Item = (&'a K, &'a V)>,
+    change: fn(K, V) -> Change,
+) -> impl Iterator<Item = Change> {
+    rows.into_iter()
+        .map(move |(key, value)| change(key.clone(), value.clone()))
+}
+
+fn in_pieces<T, P: FromIterator<T>>(all: impl Iterator<Item = T>, change: impl Fn(P) -> Change) -> Vec<Change> {
+    let pieces = all.chunks(VOLUMES_TOGETHER);
+    pieces.into_iter().map(|piece| change(piece.collect())).collect()
 }
 
 impl Vault {
@@ -148,47 +178,181 @@ impl Vault {
 
     pub(crate) fn carry_out(&mut self, change: Change) {
         match change {
-            Change::Volume(id, volume) => drop(self.volumes.insert(id, volume)),
-            Change::Rekey {
-                master,
-                mut keys,
-                changed,
-            } => {
-                self.master = Some(master);
-                for (id, volume) in &mut self.volumes {
-                    volume.key = keys.remove(id).unwrap_or_default();
-                }
-                self.volumes.extend(changed);
-            }
-            Change::Member(name, member) => drop(self.members.insert(name, member)),
-            Change::Provider(provider) => {
-                let before = std::mem::replace(&mut self.provider, provider);
-                if before.is_some_and(|before| self.provider.as_ref().is_none_or(|now| now.issuer != before.issuer)) {
-                    self.members.values_mut().for_each(|member| member.subject = None);
+            Change::Volume(id, volume) => self.set_volume(id, Some(volume)),
+            Change::Rekey { master, keys, changed } => {
+                self.set_master(master, keys);
+                if let Some((id, volume)) = changed {
+                    self.set_volume(id, Some(volume));
                 }
             }
+            Change::Member(name, member) => self.set_member(name, member),
+            Change::Provider(provider) => self.set_provider(provider),
             Change::Several(all) => all.into_iter().for_each(|change| self.carry_out(change)),
             Change::Answered(id, answer) => {
                 self.answers.push_back((id, answer));
                 self.answers.drain(..self.answers.len().saturating_sub(ANSWERS_MAX));
             }
             Change::ProviderOptions(options) => self.provider_options = options,
-            Change::Backup(place, Some(record)) => drop(self.backups.insert(place, record)),
-            Change::Backup(place, None) => drop(self.backups.remove(&place)),
+            Change::Backup(place, Some(record)) => self.backups.insert_mut(place, record),
+            Change::Backup(place, None) => drop(self.backups.remove_mut(&place)),
             Change::BackupPlan(plan) => self.backup_plan = plan,
             Change::MachineTicket(hash, Some(ticket)) => drop(self.machine_tickets.insert(hash, ticket)),
             Change::MachineTicket(hash, None) => drop(self.machine_tickets.remove(&hash)),
             Change::Lost(id, versions) if versions.is_empty() => drop(self.lost.remove(&id)),
             Change::Lost(id, versions) => drop(self.lost.insert(id, versions)),
+            Change::Finalized => self.is_finalized = true,
+            Change::Fetched(all) => all.into_iter().for_each(|it| self.holders.insert_mut(it)),
+            Change::Withdrawn(all) => all.iter().for_each(|it| _ = self.holders.remove_mut(it)),
+            Change::Ended(runs) => runs.into_iter().for_each(|(first, last)| self.end(first, last)),
+            Change::Staged(master, keys) => {
+                let earlier = self.staged.take().filter(|(of, _)| *of == master);
+                let mut all = earlier.map(|(_, all)| all).unwrap_or_default();
+                for (id, key) in keys {
+                    all.insert_mut(id, key);
+                }
+                self.staged = Some((master, all));
+            }
+            Change::Covered(place, more) => {
+                if let Some(record) = self.backups.get_mut(&place) {
+                    record.covers.extend(more);
+                }
+            }
+            Change::UserClaim(claim) => self.user_claim = Some(claim),
         }
     }
 
-    /// The changes that build this vault from an empty one, apart from master key and answers.
+    fn set_volume(&mut self, id: VolumeId, volume: Option<Volume>) {
+        let destruction = |volume: &Volume| Some((volume.destroyed.as_ref()?.generation, id));
+        if let Some(last) = self.volumes.get(&id).and_then(destruction) {
+            self.destructions.remove_mut(&last);
+        }
+        self.unfinished.remove_mut(&id);
+        let Some(volume) = volume else {
+            self.volumes.remove_mut(&id);
+            return;
+        };
+        if let Some(last) = destruction(&volume) {
+            self.destructions.insert_mut(last);
+        }
+        if volume.is_unfinished() {
+            self.unfinished.insert_mut(id);
+        }
+        self.volumes.insert_mut(id, volume);
+    }
+
+    fn set_master(&mut self, master: Master, mut keys: BTreeMap<VolumeId, Vec<u8>>) {
+        let staged = self.staged.take().filter(|(of, _)| *of == master.id);
+        self.master = Some(master);
+        for id in self.volumes.keys().copied().collect::<Vec<_>>() {
+            let key = keys.remove(&id).or_else(|| staged.as_ref()?.1.get(&id).cloned());
+            if let Some(volume) = self.volumes.get_mut(&id) {
+                volume.key = key.unwrap_or_default();
+            }
+        }
+    }
+
+    fn set_member(&mut self, name: NodeName, member: Member) {
+        if let Some(subject) = self.members.get(&name).and_then(|before| before.subject.clone())
+            && self.subjects.get(&subject) == Some(&name)
+        {
+            self.subjects.remove_mut(&subject);
+        }
+        if let Some(subject) = member.subject.clone() {
+            self.subjects.insert_mut(subject, name);
+        }
+        self.members.insert_mut(name, member);
+    }
+
+    fn set_provider(&mut self, provider: Option<Provider>) {
+        let before = std::mem::replace(&mut self.provider, provider);
+        self.user_claim = None;
+        if before.is_some_and(|before| self.provider.as_ref().is_none_or(|now| now.issuer != before.issuer)) {
+            for name in std::mem::take(&mut self.subjects).values() {
+                if let Some(member) = self.members.get_mut(name) {
+                    member.subject = None;
+                }
+            }
+        }
+    }
+
+    fn end(&mut self, mut first: VolumeId, mut last: VolumeId) {
+        let ids: Vec<_> = self.volumes.range(first..=last).map(|(&id, _)| id).collect();
+        for id in ids {
+            self.set_volume(id, None);
+            for name in self.holders_of(id).collect::<Vec<_>>() {
+                self.holders.remove_mut(&(id, name));
+            }
+        }
+        self.lost.retain(|id, _| !(first..=last).contains(id));
+        // Joins the runs that touch this one.
+        let touching = |ended: &Map<VolumeId, VolumeId>, first: VolumeId, last: VolumeId| {
+            let (&from, &to) = ended.range(..=VolumeId(last.0.saturating_add(1))).next_back()?;
+            (to.0.saturating_add(1) >= first.0).then_some((from, to))
+        };
+        while let Some((from, to)) = touching(&self.ended, first, last) {
+            self.ended.remove_mut(&from);
+            (first, last) = (first.min(from), last.max(to));
+        }
+        self.ended.insert_mut(first, last);
+    }
+
+    /// Whether the volume was removed, and its keys were dropped after its last file.
+    pub(crate) fn has_ended(&self, id: VolumeId) -> bool {
+        self.ended.range(..=id).next_back().is_some_and(|(_, &last)| id <= last)
+    }
+
+    pub(crate) fn ended_count(&self) -> u64 {
+        self.ended
+            .iter()
+            .map(|(first, last)| u64::from(last.0 - first.0) + 1)
+            .sum()
+    }
+
+    /// The generation of the master key that the last known destruction began.
+    pub(crate) fn last_destruction(&self) -> u64 {
+        self.destructions.last().map_or(0, |&(generation, _)| generation)
+    }
+
+    fn holders_of(&self, id: VolumeId) -> impl Iterator<Item = NodeName> {
+        let from = self.holders.range((id, NodeName::new(dfs_common::Role::Meta, 0))..);
+        from.take_while(move |(of, _)| *of == id).map(|&(_, name)| name)
+    }
+
+    pub(crate) fn has_fetched(&self, name: NodeName, id: VolumeId) -> bool {
+        self.holders.contains(&(id, name)) || self.members.get(&name).is_some_and(|it| it.fetched.contains(&id))
+    }
+
+    /// The volumes whose keys this member may have.
+    pub(crate) fn fetched_by(&self, name: NodeName) -> BTreeSet<VolumeId> {
+        let own = self.holders.iter().filter(|(_, holder)| *holder == name);
+        let all = own.map(|&(id, _)| id).chain(self.member(name).fetched);
+        all.filter(|&id| !self.has_ended(id)).collect()
+    }
+
+    /// The change that notes a fetch.
+    pub(crate) fn fetch(&self, name: NodeName, id: VolumeId) -> Change {
+        if self.is_finalized {
+            return Change::Fetched(vec![(id, name)]);
+        }
+        let mut member = self.member(name);
+        member.fetched.insert(id);
+        Change::Member(name, member)
+    }
+
+    /// The changes that forget some fetches.
+    pub(crate) fn withdraw(&self, name: NodeName, ids: &[VolumeId]) -> impl Iterator<Item = Change> + use<> {
+        let mut member = self.member(name);
+        let before = member.fetched.len();
+        member.fetched.retain(|id| !ids.contains(id));
+        let earlier = (member.fetched.len() < before).then_some(Change::Member(name, member));
+        let later = self.is_finalized && !ids.is_empty();
+        let later = later.then(|| Change::Withdrawn(ids.iter().map(|&id| (id, name)).collect()));
+        earlier.into_iter().chain(later)
+    }
+
+    /// The changes that build this vault from an empty one, apart from master key, staged keys and
+    /// answers.
     pub(crate) fn as_changes(&self) -> impl Iterator<Item = Change> {
-        let volumes = changes_of(&self.volumes, Change::Volume);
-        let members = changes_of(&self.members, Change::Member);
-        let backups = changes_of(&self.backups, |place, it| Change::Backup(place, Some(it)));
-        let lost = changes_of(&self.lost, Change::Lost);
         let tickets = changes_of(&self.machine_tickets, |hash, it| Change::MachineTicket(hash, Some(it)));
         let settings = [
             Change::Provider(self.provider.clone()),
@@ -197,11 +361,28 @@ impl Vault {
         ];
         settings
             .into_iter()
-            .chain(volumes)
-            .chain(members)
-            .chain(backups)
-            .chain(lost)
+            .chain(self.is_finalized.then_some(Change::Finalized))
+            .chain(self.user_claim.clone().map(Change::UserClaim))
+            .chain(in_pieces(
+                self.ended.iter().map(|(&first, &last)| (first, last)),
+                Change::Ended,
+            ))
+            .chain(changes_of(&self.volumes, Change::Volume))
+            .chain(changes_of(&self.members, Change::Member))
+            .chain(in_pieces(self.holders.iter().copied(), Change::Fetched))
+            .chain(self.backups.values().cloned().flat_map(Change::of_backup))
+            .chain(changes_of(&self.lost, Change::Lost))
             .chain(tickets)
+    }
+
+    /// What a Raft snapshot has besides [`Self::as_changes`].
+    pub(crate) fn passing_changes(&self) -> impl Iterator<Item = Change> {
+        let staged = self.staged.iter().flat_map(|(master, keys)| {
+            let keys = keys.iter().map(|(&id, key)| (id, key.clone()));
+            in_pieces(keys, |keys| Change::Staged(*master, keys))
+        });
+        let answers = self.answers.iter();
+        staged.chain(answers.map(|(id, answer)| Change::Answered(*id, answer.clone())))
     }
 
     pub(crate) fn answer(&self, id: UpdateId) -> Option<KeyResponse> {
@@ -237,7 +418,8 @@ impl Vault {
     }
 
     pub(crate) fn by_subject(&self, subject: &str) -> Option<(NodeName, &Member)> {
-        self.find(|member| member.subject.as_deref() == Some(subject))
+        let name = self.subjects.get(subject)?;
+        Some((*name, self.members.get(name)?))
     }
 
     fn find(&self, fits: impl Fn(&Member) -> bool) -> Option<(NodeName, &Member)> {
@@ -263,234 +445,62 @@ impl Vault {
             }
             return Ok(known);
         }
-        if self.volumes.len() >= VOLUMES_MAX {
+        if self.has_ended(id) {
+            return Err(KeyError::VolumeEnded(id).into());
+        }
+        if !self.is_finalized && self.volumes.size() >= VOLUMES_TOGETHER {
             return Err(KeyError::TooManyVolumes.into());
         }
-        let mut volume = Volume {
-            key: master.seal(id, &VolumeKey::generate()?)?,
-            versions: BTreeMap::new(),
-            current_since: now,
-            retiring: BTreeMap::new(),
-            retired_by: None,
-            destroyed: None,
-        };
-        volume.begin_from(least, (id, master), now)?;
-        Ok(volume)
+        Volume::new(least, (id, master), now)
+    }
+
+    /// How many of these volumes one command can change, up to `most`. At least one.
+    pub(crate) fn fitting(&self, ids: &[VolumeId], most: usize) -> usize {
+        let size = |it: &Volume| it.versions.len() + it.destroyed.as_ref().map_or(0, |last| last.versions.len());
+        let sizes = ids.iter().map(|id| self.volumes.get(id).map_or(0, size));
+        let before = sizes.scan(0, |sum, size| Some(std::mem::replace(sum, *sum + size)));
+        before.take(most).take_while(|&sum| sum < KEK_VERSIONS_MAX).count()
     }
 
     pub(crate) const fn put(&self, id: VolumeId, volume: Volume) -> Command {
         self.command(Change::Volume(id, volume))
     }
 
-    /// Changes from the master key `old` to `new`. `changed` is already sealed by `new`.
+    /// The next command that changes from the master key `old` to `new`. The volumes in `changed`
+    /// are already sealed by `new`, and their earlier keys never are.
     pub(crate) fn rekey(
         &self,
         old: Option<&MasterKey>,
         (master, new): (Master, &MasterKey),
-        changed: Option<(VolumeId, Volume)>,
-    ) -> Result<Command> {
+        changed: &BTreeMap<VolumeId, Volume>,
+    ) -> Result<RekeyStep> {
+        let staged = self.staged.as_ref().filter(|(of, _)| *of == master.id);
+        let is_left =
+            |id: &VolumeId| !changed.contains_key(id) && staged.is_none_or(|(_, keys)| !keys.contains_key(id));
         let mut keys = BTreeMap::new();
-        for (&id, volume) in &self.volumes {
-            if changed.as_ref().is_none_or(|(changed, _)| *changed != id) {
-                let key = old.ok_or(KeyError::NoMaster)?.open(id, &volume.key)?;
-                keys.insert(id, new.seal(id, &key)?);
-            }
+        for (&id, volume) in self.volumes.iter().filter(|(id, _)| is_left(id)).take(VOLUMES_TOGETHER) {
+            let key = old.ok_or(KeyError::NoMaster)?.open(id, &volume.key)?;
+            keys.insert(id, new.seal(id, &key)?);
         }
-        Ok(self.command(Change::Rekey { master, keys, changed }))
+        if self.is_finalized && keys.len() > UNSTAGED_MAX {
+            return Ok(RekeyStep::Stage(self.command(Change::Staged(master.id, keys))));
+        }
+        let rekey = Change::Rekey {
+            master,
+            keys,
+            changed: None,
+        };
+        let all = [rekey].into_iter().chain(changes_of(changed, Change::Volume));
+        Ok(RekeyStep::Switch(self.command(Change::Several(all.collect()))))
     }
 }
 
-impl Volume {
-    pub(crate) fn current(&self) -> KekVersion {
-        self.versions
-            .keys()
-            .next_back()
-            .copied()
-            .unwrap_or(KekVersion::FILES_KEY)
-    }
-
-    /// Seconds until the next daily version is due.
-    pub(crate) fn current_for_s(&self, now: Timestamp) -> u32 {
-        let age_s = now.nanos.saturating_sub(self.current_since.nanos) / 1_000_000_000;
-        let is_full = self.versions.len() + VERSIONS_SPARE >= KEK_VERSIONS_MAX;
-        let left_s = if is_full { VERSION_S } else { VERSION_S - age_s };
-        u32::try_from(left_s.min(VERSION_S)).unwrap_or(0)
-    }
-
-    pub(crate) fn begin_version(&mut self, id: VolumeId, master: &MasterKey, now: Timestamp) -> Result<()> {
-        self.begin_from(KekVersion::FILES_KEY, (id, master), now)
-    }
-
-    /// Begins a version that is at least `least`.
-    pub(crate) fn begin_from(
-        &mut self,
-        least: KekVersion,
-        (id, master): (VolumeId, &MasterKey),
-        now: Timestamp,
-    ) -> Result<()> {
-        if self.versions.len() >= KEK_VERSIONS_MAX {
-            return Err(KeyError::TooManyVersions(id).into());
-        }
-        let version = self.current().next().max(least);
-        let sealed = master.open(id, &self.key)?.seal(version, &Kek::generate()?)?;
-        self.versions.insert(version, sealed);
-        self.current_since = now;
-        Ok(())
-    }
-
-    pub(crate) fn open(&self, id: VolumeId, master: &MasterKey) -> Result<Keks> {
-        let key = master.open(id, &self.key)?;
-        let mut keks = Keks::default();
-        for (&version, sealed) in &self.versions {
-            keks.0.insert(version, key.open(version, sealed)?);
-        }
-        Ok(keks)
-    }
-
-    pub(crate) fn versions(&self) -> BTreeSet<KekVersion> {
-        self.versions.keys().copied().collect()
-    }
-
-    /// Marks versions for destruction, and begins a new one if the current one is among them.
-    pub(crate) fn retire(
-        &mut self,
-        (id, master): (VolumeId, &MasterKey),
-        (versions, fate): (&BTreeSet<KekVersion>, Fate),
-        (by, now): (NodeName, Timestamp),
-    ) -> Result<()> {
-        if versions.contains(&self.current()) {
-            self.begin_version(id, master, now)?;
-        }
-        for &version in versions {
-            let known = self.retiring.entry(version).or_insert(fate);
-            *known = fate.max(*known);
-            self.retired_by = Some(by);
-        }
-        Ok(())
-    }
-
-    /// The volume without its retiring versions. It has a new key, because the old one would open
-    /// them in the log.
-    pub(crate) fn without_retiring(
-        &self,
-        (id, old): (VolumeId, &MasterKey),
-        (master, new): (Master, &MasterKey),
-        (progress, now): (&Progress, Timestamp),
-    ) -> Result<Self> {
-        let key = VolumeKey::generate()?;
-        let mut versions = BTreeMap::new();
-        for (version, kek) in self.open(id, old)?.0 {
-            if !self.retiring.contains_key(&version) {
-                versions.insert(version, key.seal(version, &kek)?);
-            }
-        }
-        let gone = self.versions.keys().filter(|version| !versions.contains_key(version));
-        let destroyed = Destruction {
-            versions: gone.copied().collect(),
-            at: now,
-            by: self.retired_by.ok_or(KeyError::Changed)?,
-            generation: master.id.generation,
-            files: progress.files,
-            skipped: progress.skipped,
-            is_announced: false,
-        };
-        Ok(Self {
-            key: new.seal(id, &key)?,
-            versions,
-            current_since: self.current_since,
-            retiring: BTreeMap::new(),
-            retired_by: None,
-            destroyed: Some(destroyed),
-        })
-    }
-
-    pub(crate) fn status(&self) -> VolumeKeyStatus {
-        VolumeKeyStatus {
-            current: self.current(),
-            current_since: self.current_since,
-            versions: self.versions.len() as u32,
-            retiring: self.retiring.keys().copied().collect(),
-            destroyed: self.destroyed.clone(),
-            progress: None,
-        }
-    }
+#[derive(Debug)]
+pub(crate) enum RekeyStep {
+    /// More steps follow.
+    Stage(Command),
+    Switch(Command),
 }
 
 #[cfg(test)]
-mod tests {
-    use dfs_common::{Role, codec};
-
-    use super::*;
-
-    const ADMIN: NodeName = NodeName::new(Role::Admin, 1);
-    const NOW: Timestamp = Timestamp::from_nanos(0);
-    const A: VolumeId = VolumeId(0);
-    const B: VolumeId = VolumeId(1);
-
-    fn master(generation: u64) -> (Master, MasterKey) {
-        let key = MasterKey::generate().unwrap();
-        let (id, custodians) = (key.id(generation), None);
-        (Master { id, custodians }, key)
-    }
-
-    fn vault_with(volumes: u32) -> (Vault, MasterKey) {
-        let (mut vault, (first, key)) = (Vault::default(), master(1));
-        assert!(vault.apply(vault.rekey(None, (first, &key), None).unwrap()));
-        for id in (0..volumes).map(VolumeId) {
-            assert!(vault.apply(vault.put(id, vault.volume(id, &key, NOW).unwrap())));
-        }
-        (vault, key)
-    }
-
-    #[test]
-    fn nothing_that_remains_opens_a_destroyed_version() {
-        let (mut vault, old) = vault_with(2);
-        let before = vault.clone();
-        let mut volume = vault.volumes[&A].clone();
-        let all = volume.versions();
-        volume.retire((A, &old), (&all, Fate::Erase), (ADMIN, NOW)).unwrap();
-        volume.retire((A, &old), (&all, Fate::Rewrap), (ADMIN, NOW)).unwrap();
-        assert_eq!(volume.retiring, [(KekVersion(2), Fate::Erase)].into());
-        let (second, new) = master(2);
-        let volume = volume
-            .without_retiring((A, &old), (second, &new), (&Progress::default(), NOW))
-            .unwrap();
-        let command = vault.rekey(Some(&old), (second, &new), Some((A, volume))).unwrap();
-        assert!(vault.apply(command.clone()));
-        assert!(!vault.apply(command), "it was made for another revision");
-
-        assert_eq!(vault.volumes[&A].versions(), [KekVersion(3)].into());
-        assert!(vault.volumes[&A].open(A, &new).is_ok() && vault.volumes[&B].open(B, &new).is_ok());
-        assert!(before.volumes[&A].open(A, &new).is_err());
-        let key = new.open(A, &vault.volumes[&A].key).unwrap();
-        assert!(
-            key.open(KekVersion(2), &before.volumes[&A].versions[&KekVersion(2)])
-                .is_err()
-        );
-    }
-
-    #[test]
-    fn a_version_lasts_a_day_and_the_largest_change_fits_a_command() {
-        let (vault, key) = vault_with(VOLUMES_MAX as u32);
-        assert!(vault.volume(VolumeId(u32::MAX), &key, NOW).is_err());
-        let mut volume = vault.volumes[&A].clone();
-        let at = |seconds: i64| Timestamp::from_nanos(seconds * 1_000_000_000);
-        let left = [-5, 0, VERSION_S - 1, VERSION_S + 5].map(|now| volume.current_for_s(at(now)));
-        assert_eq!(left, [86_400, 86_400, 1, 0]);
-        while volume.current_for_s(at(VERSION_S)) == 0 {
-            volume.begin_version(A, &key, NOW).unwrap();
-        }
-        while volume
-            .retire((A, &key), (&volume.versions(), Fate::Rewrap), (ADMIN, NOW))
-            .is_ok()
-        {}
-        let (second, new) = master(2);
-        let command = vault.rekey(Some(&key), (second, &new), Some((A, volume))).unwrap();
-        assert!(codec::encode(&command).unwrap().len() < dfs_consensus::MAX_COMMAND_SIZE_BYTES);
-    }
-
-    #[test]
-    fn messages_of_releases_keep_their_bytes() {
-        dfs_fuzz::golden::<Command>("key-command");
-    }
-}
+mod tests;

@@ -68,6 +68,12 @@ const ALL: &[Long] = &[
         run: |more| harness("turnover", more),
     },
     Long {
+        name: "users",
+        takes: "hours",
+        what: "ten million users, a million S3 keys and 100,000 volumes; or fewer, with --users",
+        run: |more| harness("users", more),
+    },
+    Long {
         name: "changes",
         takes: "6 min",
         what: "6,000 durable metadata changes a second by four users of the library, with p99 below 50 ms",

@@ -315,6 +315,12 @@ pub(crate) fn describe_command(kind: &CommandKind, outcome: &Outcome) -> Vec<Rec
         CommandKind::ChangeSnapshots(change) => of_snapshots(change),
         CommandKind::ChangeFeed(change) if let Some(described) = of_feed(change) => described,
         CommandKind::Keys(KeyCommand::Record(event)) => of_keys(event),
+        CommandKind::Keys(KeyCommand::Forget(volumes)) => {
+            let details = volumes
+                .iter()
+                .map(|volume| format!("volume {volume}, which is removed"));
+            return details.map(|detail| record("destroy-keys", None, detail)).collect();
+        }
         CommandKind::Revoke(name) => ("revoke-certificates", None, name.to_string()),
         CommandKind::EmptyTrash(entries) => {
             let entries = entries.iter();
@@ -443,7 +449,7 @@ fn of_keys(event: &KeyEvent) -> (&'static str, Option<InodeId>, String) {
     }
 }
 
-fn of_user(user: &User) -> String {
+pub(crate) fn of_user(user: &User) -> String {
     let roles: Vec<&str> = user.roles.iter().map(PrincipalName::as_str).collect();
     let groups: Vec<String> = user.groups.iter().map(ToString::to_string).collect();
     let state = if user.disabled { "disabled" } else { "enabled" };

@@ -253,6 +253,13 @@ pub enum CommandKind {
     Removal(InodeId, String, dfs_common::wire::removal::RemovalAction),
     /// The next step of that removal. It changes only these inodes, whose leases are recalled.
     RemovalStep(InodeId, Vec<InodeId>),
+    /// `secret` becomes the key of capabilities if there is none yet.
+    ImportUsers {
+        users: Vec<dfs_common::wire::import::ImportedUser>,
+        secret: [u8; 32],
+    },
+    /// Like `CheckedChange`, as the user whose S3 key or bearer token this is.
+    VisitorChange(TokenId, ChangeRequest),
 }
 
 /// Keeps the data of a file for a clone. The leader has checked that the source may be read.
@@ -298,6 +305,8 @@ pub enum KeyCommand {
     },
     /// How far the log of the key servers is committed. It falls after a restore.
     Committed(LogMark),
+    /// The keys of these ended volumes are gone. From protocol 37 on.
+    Forget(Vec<VolumeId>),
 }
 
 /// A request that the leader has refused, for the audit trail.
@@ -367,4 +376,5 @@ pub enum Outcome {
     Base(Result<(BaseId, BaseAge), Error>),
     /// The command was not carried out, because the group is being converted.
     Frozen,
+    Imported(dfs_common::wire::import::ImportOutcome),
 }

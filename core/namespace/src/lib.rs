@@ -31,6 +31,7 @@ mod conditions;
 mod conflicts;
 mod context;
 mod data_ids;
+mod file_spans;
 mod home;
 mod inode_allowances;
 mod locked;

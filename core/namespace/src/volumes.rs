@@ -18,9 +18,11 @@ use dfs_common::{
     Account, InodeId, KekVersion, Owner, Quota, SessionId, VolumeChange, VolumeId, VolumeLimits, VolumeUsage,
 };
 
+use crate::file_spans::SpanChanges;
 use crate::inode_allowances;
 use crate::obstacle::{Obstacle, OpError, OpResult};
 use crate::quotas::{self, Allowances, Holder};
+use crate::release::has_indexes;
 use crate::rows::{Body, Counters, Growth, InodeRow};
 use crate::store::{self, Overlay, Rows, StoreError, keys};
 use crate::transaction::{is_valid, need_directory};
@@ -146,6 +148,7 @@ pub(crate) fn account<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, counters: &Co
         return Ok(());
     }
     let mut changes: BTreeMap<VolumeId, BTreeMap<Owner, Change>> = BTreeMap::new();
+    let mut spans = SpanChanges::default();
     for (key, before, after) in rows.changed(b'i')? {
         for (value, sign) in [(before, -1), (after, 1)] {
             let Some(value) = value else { continue };
@@ -156,6 +159,9 @@ pub(crate) fn account<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, counters: &Co
                     bytes: i128::from(sign) * i128::from(length_of(row)),
                     inodes: sign,
                 });
+                if let (Body::Regular { .. }, Some(inode)) = (&row.body, keys::inode_of(&key)) {
+                    spans.add(row.volume, inode, sign);
+                }
             }
         }
     }
@@ -163,6 +169,34 @@ pub(crate) fn account<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, counters: &Co
         if by_owner.values().any(|change| *change != Change::default()) {
             add(rows, volume, &by_owner, cause)?;
         }
+    }
+    Ok(spans.store(rows)?)
+}
+
+/// Counts what is left of a volume whose directory is gone: files in the trash, and open ones.
+/// With the last of them the volume *ends*, and the key servers may drop its keys. Nothing can
+/// enter it again, because a new inode takes its volume from another.
+fn count_remains<S: Rows + ?Sized>(
+    rows: &mut Overlay<'_, S>,
+    volume: VolumeId,
+    by_owner: &BTreeMap<Owner, Change>,
+) -> Result<(), StoreError> {
+    // Protocol 36 did not count them, so the keys of what it has removed stay.
+    let Some(before) = store::get::<VolumeUsage, _>(rows, &keys::usage(volume))? else {
+        return Ok(());
+    };
+    let mut change = Change::default();
+    for &part in by_owner.values() {
+        change.include(part);
+    }
+    let left = change.applied_to(before);
+    if left.inodes > 0 {
+        rows.put(keys::usage(volume), store::encode(&left)?);
+        return Ok(());
+    }
+    rows.delete(keys::usage(volume));
+    if rows.get(&keys::kek_floor(volume))?.is_some() {
+        rows.put(keys::ended_volume(volume), Vec::new());
     }
     Ok(())
 }
@@ -195,17 +229,11 @@ fn add<S: Rows + ?Sized>(
     by_owner: &BTreeMap<Owner, Change>,
     cause: Cause,
 ) -> OpResult<()> {
-    let Some(row) = get(rows, volume)? else { return Ok(()) };
+    let Some(row) = get(rows, volume)? else {
+        return Ok(count_remains(rows, volume, by_owner)?);
+    };
     if rows.value(&keys::inode_array(row.root))?.is_none() {
-        rows.delete(keys::volume(volume));
-        rows.delete(keys::usage(volume));
-        // A deletion counts as a step, which a server of protocol 36 does not take.
-        if rows.get(&keys::inline_limit(volume))?.is_some() {
-            rows.delete(keys::inline_limit(volume));
-        }
-        quotas::forget(rows, volume)?;
-        inode_allowances::forget(rows, volume)?;
-        return record_opens(rows, (volume, false));
+        return remove(rows, volume, by_owner);
     }
     let counts_owners = quotas::counts_owners(rows, volume)?;
     let mut changes: BTreeMap<Option<Account>, Change> = BTreeMap::new();
@@ -256,6 +284,27 @@ fn add<S: Rows + ?Sized>(
         }
     }
     Ok(())
+}
+
+/// Removes the settings of a volume whose directory has just gone.
+fn remove<S: Rows + ?Sized>(
+    rows: &mut Overlay<'_, S>,
+    volume: VolumeId,
+    by_owner: &BTreeMap<Owner, Change>,
+) -> OpResult<()> {
+    rows.delete(keys::volume(volume));
+    if has_indexes(rows)? {
+        count_remains(rows, volume, by_owner)?;
+    } else {
+        rows.delete(keys::usage(volume));
+    }
+    // A deletion counts as a step, which a server of protocol 36 does not take.
+    if rows.get(&keys::inline_limit(volume))?.is_some() {
+        rows.delete(keys::inline_limit(volume));
+    }
+    quotas::forget(rows, volume)?;
+    inode_allowances::forget(rows, volume)?;
+    record_opens(rows, (volume, false))
 }
 
 fn owner_of_new(by_owner: &BTreeMap<Owner, Change>) -> Option<&Owner> {

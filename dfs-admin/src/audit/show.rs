@@ -189,13 +189,15 @@ fn operator<'a>(known: &'a [Principal], actor: &Actor<'_>) -> Option<Actor<'a>> 
     Some(Actor::User(found.user.name.as_str().into()))
 }
 
-/// All principals, if any of these records is by an operator.
+/// The operators who have caused any of these records.
 async fn operators<'a>(
     client: &AdminClient,
-    mut records: impl Iterator<Item = &'a (u64, Record<'a>)>,
+    records: impl Iterator<Item = &'a (u64, Record<'a>)>,
 ) -> Outcome<Vec<Principal>> {
-    if records.all(|(_, it)| operator_id(&it.by).is_none()) {
+    let ids: std::collections::BTreeSet<_> = records.filter_map(|(_, it)| operator_id(&it.by)).collect();
+    if ids.is_empty() {
         return Ok(Vec::new());
     }
-    Ok(client.principals().await?.all)
+    let set = dfs_common::wire::listing::PrincipalSet::Numbered(ids.into_iter().collect());
+    Ok(client.principals_in(set).await?.all)
 }

@@ -110,7 +110,8 @@ pub(crate) async fn gather(loaded: &ClusterFile, period: Range<Timestamp>) -> Ou
     let mut records = segments.records()?;
     records.retain(|(number, _)| *number < signed.checkpoint.records);
     let history = History::new(&records, &period);
-    let users = client.principals().await?.present().cloned().collect::<Vec<_>>();
+    let mut users = client.principals().await?.all;
+    users.retain(|it| it.standing != dfs_common::Standing::Removed);
     let (policy, reviews) = review(&client, &users, &history.lists).await?;
     let happened = happened(&client, &history, &records).await?;
     let trail = Trail {
@@ -217,8 +218,7 @@ async fn review(
         .iter()
         .zip(paths)
         .flat_map(|(&inode, path)| about.iter().map(move |user| (inode, path.clone(), user.clone())));
-    let all: Vec<_> = all.collect();
-    let asked = &all[..all.len().min(QUESTIONS_MAX)];
+    let asked: Vec<_> = all.take(QUESTIONS_MAX).collect();
     let mut reads = vec![NamespaceRead::GetAttributes { inode: InodeId::ROOT }];
     reads.extend(asked.iter().map(|(inode, _, user)| NamespaceRead::Access {
         inode: *inode,
@@ -250,7 +250,7 @@ async fn review(
     let reviews = Reviews {
         shown,
         lists: owners.len(),
-        is_complete: found == places.len() && asked.len() == all.len(),
+        is_complete: found == places.len() && asked.len() == places.len() * about.len(),
     };
     Ok((policy, reviews))
 }

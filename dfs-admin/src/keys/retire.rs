@@ -10,17 +10,18 @@ use dfs_client::AdminClient;
 use dfs_client::admin::Retirement;
 use dfs_command::{Code, Failure, Outcome, output};
 use dfs_common::wire::keys::{Destruction, WrapperKind, list_versions};
-use dfs_common::{InodeId, KekVersion, VolumeId};
+use dfs_common::{ErrorCode, InodeId, KekVersion, VolumeId};
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::show::describe;
-use super::snapshot::{Snapshot, find_volume};
+use super::snapshot::{Snapshot, find_volume, volume_paths};
 use crate::admin::Admin;
 use crate::paths::place::{Place, Use};
 use crate::paths::target::Target;
 use crate::report;
 
+const EVERY_VOLUME: std::ops::RangeInclusive<VolumeId> = VolumeId::DEFAULT..=VolumeId(u32::MAX);
 const PATHS_TOGETHER: usize = 64;
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// The leader may not have noticed a backup that was just made.
@@ -93,16 +94,23 @@ pub(crate) async fn rotate(admin: &Admin, request: &RotateRequest) -> Outcome<Ro
         (client, vec![volume])
     } else {
         let client = admin.client().await?;
-        let mut all: BTreeSet<_> = super::snapshot::volume_paths(&client).await?.into_keys().collect();
-        all.extend(Snapshot::take(&client).await?.newest()?.volumes.keys());
+        let mut all: BTreeSet<_> = volume_paths(&client, EVERY_VOLUME).await?.into_keys().collect();
+        all.extend(
+            Snapshot::of_volumes(&client, VolumeId::DEFAULT, usize::MAX)
+                .await?
+                .newest()?
+                .volumes
+                .keys(),
+        );
         (client, all.into_iter().collect())
     };
     let mut retiring = Vec::new();
     for volume in volumes {
-        let (_, versions) = client
-            .retire_keys(Retirement::Rotate(volume))
-            .await
-            .map_err(Failure::plain)?;
+        let (_, versions) = match client.retire_keys(Retirement::Rotate(volume)).await {
+            // It was removed, and its last file has just gone.
+            Err(error) if request.all && error.code == ErrorCode::NotFound => continue,
+            retiring => retiring.map_err(Failure::plain)?,
+        };
         report::step(&format!(
             "volume {volume} has a new key; version {} is retiring",
             list_versions(&versions)
@@ -137,10 +145,16 @@ pub(crate) async fn rotate(admin: &Admin, request: &RotateRequest) -> Outcome<Ro
 async fn wait(client: &AdminClient, volume: VolumeId, versions: &BTreeSet<KekVersion>) -> Outcome<Destruction> {
     let (began, mut printed) = (Instant::now(), Instant::now());
     loop {
-        let snapshot = Snapshot::take(client).await?;
+        let snapshot = Snapshot::of_volumes(client, volume, 1).await?;
         // Another server may not know yet that these versions are retiring.
         let leader = snapshot.answers().find(|(_, status)| status.leads);
         let known = leader.and_then(|(_, status)| status.volumes.get(&volume));
+        if leader.is_some() && known.is_none() && volume != VolumeId::DEFAULT && client.volume(volume).await?.is_none()
+        {
+            return Err(Failure::unknown(format!(
+                "volume {volume} was removed meanwhile, and so are its keys"
+            )));
+        }
         let known = known.filter(|known| versions.last().is_none_or(|last| *last < known.current));
         if let Some(known) = known.filter(|known| known.retiring.is_disjoint(versions))
             && let Some(done) = known.destroyed.as_ref().filter(|done| done.is_announced)
@@ -293,8 +307,9 @@ async fn evidence(
         }
         tokio::time::sleep(LOOK_EVERY).await;
     };
-    let existing = super::snapshot::volume_paths(&client).await?;
-    let removed = snapshot
+    let existing = volume_paths(&client, EVERY_VOLUME).await?;
+    let with_keys = Snapshot::of_volumes(&client, VolumeId::DEFAULT, usize::MAX).await?;
+    let removed = with_keys
         .newest()?
         .volumes
         .keys()

@@ -2,13 +2,15 @@
 
 use dfs_command::{Outcome, output};
 use dfs_common::wire::keys::{KeyServerStatus, Progress, WrapperKind};
-use dfs_common::{KekVersion, MetaId, Result};
+use dfs_common::wire::listing::{PAGE_MAX, Page, Query};
+use dfs_common::{KekVersion, MetaId, Result, VolumeId};
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::snapshot::{Snapshot, volume_paths};
 use crate::admin::Admin;
 use crate::messages::Empty;
+use crate::paging::PageRequest;
 
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct KeyServiceView {
@@ -72,20 +74,32 @@ fn server_view(id: MetaId, status: &Result<KeyServerStatus>) -> KeyHolderView {
     }
 }
 
-pub(crate) async fn list(admin: &Admin, _: &Empty) -> Outcome<Vec<VolumeKeysView>> {
+pub(crate) async fn list(admin: &Admin, page: &PageRequest) -> Outcome<Vec<VolumeKeysView>> {
     let client = admin.client().await?;
-    let snapshot = Snapshot::take(&client).await?;
-    let paths = volume_paths(&client).await?;
-    let volumes = snapshot.newest()?.volumes.iter().map(|(id, volume)| VolumeKeysView {
-        id: id.0,
-        path: paths.get(id).cloned(),
-        current: volume.current,
-        current_since: output::utc(volume.current_since),
-        versions: volume.versions,
-        retiring: volume.retiring.clone(),
-        progress: volume.progress.clone().filter(|_| !volume.retiring.is_empty()),
-    });
-    Ok(volumes.collect())
+    let fetch = async |query: &Query<(), VolumeId>| {
+        let first = VolumeId(query.after.map_or(0, |after| after.0.saturating_add(1)));
+        let limit = PAGE_MAX.min(query.limit as usize);
+        let snapshot = Snapshot::of_volumes(&client, first, limit + 1).await?;
+        let volumes = &snapshot.newest()?.volumes;
+        let last = volumes.keys().take(limit).next_back().copied().unwrap_or(first);
+        let paths = volume_paths(&client, first..=last).await?;
+        let views = volumes.iter().take(limit).map(|(id, volume)| VolumeKeysView {
+            id: id.0,
+            path: paths.get(id).cloned(),
+            current: volume.current,
+            current_since: output::utc(volume.current_since),
+            versions: volume.versions,
+            retiring: volume.retiring.clone(),
+            progress: volume.progress.clone().filter(|_| !volume.retiring.is_empty()),
+        });
+        Ok(Page {
+            entries: views
+                .filter(|it| query.finds(&[it.path.as_deref().unwrap_or_default()]))
+                .collect(),
+            next: (volumes.len() > limit).then_some(last),
+        })
+    };
+    page.collect(admin, (), fetch).await
 }
 
 pub fn describe(progress: &Progress) -> String {

@@ -1,12 +1,14 @@
 //! What the key servers say at one moment, and the names of volumes.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::path::Path;
 
 use dfs_client::AdminClient;
 use dfs_command::{Failure, Outcome};
 use dfs_common::wire::keys::KeyServerStatus;
-use dfs_common::{ErrorCode, InodeId, MetaId, Result, VolumeId};
+use dfs_common::wire::listing::Query;
+use dfs_common::{ErrorCode, InodeId, MetaId, Result, VolumeId, VolumeInfo};
 
 use crate::admin::Admin;
 use crate::paths::place::{Place, Use};
@@ -16,8 +18,14 @@ use crate::paths::target::Target;
 pub struct Snapshot(pub BTreeMap<MetaId, Result<KeyServerStatus>>);
 
 impl Snapshot {
+    /// Without volumes.
     pub async fn take(client: &AdminClient) -> Outcome<Self> {
-        let servers = client.key_servers().await.map_err(Failure::plain)?;
+        Self::of_volumes(client, VolumeId::DEFAULT, 0).await
+    }
+
+    /// With at most `limit` volumes, from `first` on.
+    pub(crate) async fn of_volumes(client: &AdminClient, first: VolumeId, limit: usize) -> Outcome<Self> {
+        let servers = client.key_servers_from(first, limit).await.map_err(Failure::plain)?;
         let mut errors = servers.values().filter_map(|status| status.as_ref().err());
         match errors.find(|error| error.code == ErrorCode::Unauthorized) {
             Some(error) if servers.values().all(Result::is_err) => Err(Failure::plain(error.clone())),
@@ -44,14 +52,31 @@ impl Snapshot {
     }
 }
 
-/// The path of each volume that exists.
-pub(crate) async fn volume_paths(client: &AdminClient) -> Outcome<BTreeMap<VolumeId, String>> {
-    let volumes = client
-        .volumes()
-        .await?
-        .into_iter()
-        .map(|volume| (volume.id, volume.path));
-    Ok(volumes.chain([(VolumeId::DEFAULT, "/".to_owned())]).collect())
+/// The path of each volume in this range that exists.
+pub(crate) async fn volume_paths(
+    client: &AdminClient,
+    ids: RangeInclusive<VolumeId>,
+) -> Outcome<BTreeMap<VolumeId, String>> {
+    let (mut paths, mut query) = (BTreeMap::from([(VolumeId::DEFAULT, "/".to_owned())]), Query::of(None));
+    query.after = ids.start().0.checked_sub(1).map(VolumeId);
+    loop {
+        let page = client.volume_page(&query).await?;
+        paths.extend(page.entries.into_iter().map(|volume| (volume.id, volume.path)));
+        query.after = page.next.filter(|last| last < ids.end());
+        if query.after.is_none() {
+            return Ok(paths);
+        }
+    }
+}
+
+/// The volume with this path in the cluster.
+async fn at_path(client: &AdminClient, path: &Path) -> Outcome<Option<VolumeInfo>> {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    if name.is_empty() || !path.is_absolute() {
+        return Ok(None);
+    }
+    let similar = client.search_volumes(&name).await?;
+    Ok(similar.into_iter().find(|volume| Path::new(&volume.path) == path))
 }
 
 /// Connects to the cluster of a volume, and finds it: by its directory, by its path in
@@ -66,33 +91,41 @@ pub(crate) async fn find_volume(admin: &Admin, name: &str, wanted: Use) -> Outco
             )));
         }
         let cluster = place.connect(wanted).await?;
-        let (found, volumes) = (place.attributes(&cluster).await?, cluster.client.volumes().await?);
+        let found = place.attributes(&cluster).await?;
         let refused = |why: &str| Failure::usage(format!("{name} {why}; name the volume's id, from: dfs keys list"));
-        if volumes
-            .iter()
-            .any(|volume| Path::new(&volume.path) == path && volume.root != found.inode)
+        if place.mount.is_some()
+            && at_path(&cluster.client, &path)
+                .await?
+                .is_some_and(|it| it.root != found.inode)
         {
             return Err(refused(
                 "is a directory on a mount here, and another one in the cluster",
             ));
         }
-        if found.inode != InodeId::ROOT && volumes.iter().all(|volume| volume.root != found.inode) {
+        if found.inode != InodeId::ROOT
+            && cluster
+                .client
+                .volume(found.volume)
+                .await?
+                .is_none_or(|it| it.root != found.inode)
+        {
             return Err(refused("is not the directory of a volume"));
         }
         return Ok((cluster.client, found.volume));
     }
     let client = admin.client().await?;
-    let is_named = |id: VolumeId| id.to_string() == name;
-    let mut paths = volume_paths(&client).await?.into_iter();
-    let found = match paths.find(|(id, at)| Path::new(at) == path || is_named(*id)) {
-        Some((id, _)) => Some(id),
-        None => Snapshot::take(&client)
-            .await?
-            .newest()?
-            .volumes
-            .keys()
-            .copied()
-            .find(|&id| is_named(id)),
+    let found = match name.parse().ok().filter(|_| is_id).map(VolumeId) {
+        Some(id) if id == VolumeId::DEFAULT || client.volume(id).await?.is_some() => Some(id),
+        Some(id) => {
+            let has_keys = Snapshot::of_volumes(&client, id, 1)
+                .await?
+                .newest()?
+                .volumes
+                .contains_key(&id);
+            has_keys.then_some(id)
+        }
+        None if path == Path::new("/") => Some(VolumeId::DEFAULT),
+        None => at_path(&client, &path).await?.map(|volume| volume.id),
     };
     let found = found.ok_or_else(|| Failure::unknown(format!("there is no volume {name}; see: dfs volume list")))?;
     Ok((client, found))

@@ -10,6 +10,9 @@ use crate::admin::Admin;
 use crate::messages::Receipt;
 use crate::report;
 
+/// Volumes that a message names. A gateway may have had the keys of all.
+const NAMED_MAX: usize = 20;
+
 #[derive(Debug, Args)]
 pub struct CertRevocation {
     /// A user, or a name such as client-2, admin-2 or storage-4
@@ -21,7 +24,7 @@ pub(crate) async fn revoke(admin: &Admin, CertRevocation { name: text }: &CertRe
     let client = admin.client().await?;
     let name = match (text.parse::<NodeName>(), text.parse::<PrincipalName>()) {
         (Ok(name), _) => name,
-        (_, Ok(user)) => crate::names::find_user(&client.principals().await?, &user)?.id.into(),
+        (_, Ok(user)) => crate::names::find_user(&client, &user).await?.id.into(),
         _ => {
             return Err(Failure::usage(format!(
                 "{text:?} is neither a user nor a name such as client-2"
@@ -50,7 +53,8 @@ pub(crate) async fn rotate_held(loaded: &ClusterFile, client: &AdminClient, name
         Failure::plain(error.context("the keys that it has had are not rotated; repeat the command"))
     })?;
     if !volumes.is_empty() {
-        let volumes = volumes.iter().join(", ");
+        let more = if volumes.len() > NAMED_MAX { " and others" } else { "" };
+        let volumes = volumes.iter().take(NAMED_MAX).join(", ") + more;
         report::step(&format!("The keys of volume {volumes} rotate; see: dfs keys list"));
     }
     Ok(())

@@ -49,8 +49,7 @@ async fn set_login(admin: &Admin, name: &PrincipalName, change: LoginChange) -> 
         _ => format!("{name} cannot log in that way any more; to end present log-ins: dfs cert revoke {name}"),
     };
     let client = admin.client().await?;
-    let known = client.principals().await?;
-    let Principal { id, kind, .. } = crate::names::find_user(&known, name)?.clone();
+    let Principal { id, kind, .. } = crate::names::find_user(&client, name).await?;
     if kind != PrincipalKind::Person {
         let noun = kind.noun();
         return Err(Failure::usage(format!(

@@ -109,7 +109,11 @@ async fn check_volumes(target: &Target<'_>, cluster: &Cluster, root: &Attributes
     let (client, path) = (&cluster.client, target.path.display());
     let why = if root.volume == VolumeId::DEFAULT
         && let below = format!("{}/", target.path_in(cluster).await?)
-        && let Some(volume) = client.volumes().await?.iter().find(|it| it.path.starts_with(&below))
+        && let Some(volume) = client
+            .search_volumes(&below)
+            .await?
+            .iter()
+            .find(|it| it.path.starts_with(&below))
     {
         format!("{} is a volume; remove it first", volume.path)
     } else if client.snapshots().await?.iter().any(|it| it.root == root.inode) {

@@ -5,15 +5,17 @@ use std::path::{Path, PathBuf};
 use clap::{ArgAction, Args};
 use dfs_client::AdminClient;
 use dfs_command::{Failure, Outcome, output};
+use dfs_common::wire::listing::Query;
 use dfs_common::wire::namespace::Attributes;
 use dfs_common::{ErrorCode, VolumeChange, VolumeInfo, VolumeLimits};
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::admin::Admin;
-use crate::messages::{Empty, PathRequest, Receipt};
-use crate::names::{NameOrId, find_user, user_name};
+use crate::messages::{PathRequest, Receipt};
+use crate::names::{NameOrId, find_user, user_names};
 use crate::namespace::limits::{LimitArgs, inline_size};
+use crate::paging::{PageRequest, viewed};
 use crate::paths::place::{Place, Use};
 use crate::paths::target::Target;
 
@@ -70,18 +72,21 @@ pub struct VolumeRemoval {
     pub with_files: bool,
 }
 
-pub(crate) async fn list(admin: &Admin, _: &Empty) -> Outcome<Vec<VolumeView>> {
-    Ok(admin.client().await?.volumes().await?.into_iter().map(view).collect())
+pub(crate) async fn list(admin: &Admin, page: &PageRequest) -> Outcome<Vec<VolumeView>> {
+    let client = admin.client().await?;
+    let fetch = async |query: &Query<_, _>| Ok(viewed(client.volume_page(query).await?, |it| Some(view(it))));
+    page.collect(admin, None, fetch).await
 }
 
 pub(crate) async fn show(admin: &Admin, request: &PathRequest) -> Outcome<VolumeDetail> {
     let (client, volume, _) = containing(admin, &request.path, Use::Read).await?;
     let client = client.below(volume.root, None);
-    let (known, root) = (client.principals().await?, client.resolve(b"").await?);
+    let root = client.resolve(b"").await?;
+    let (mut names, _) = user_names(&client, vec![root.uid]).await?;
     let inline_bytes = client.inline_limit(volume.id).await?;
     Ok(VolumeDetail {
         view: view(volume),
-        owner: user_name(&known, root.uid).unwrap_or_else(|| root.uid.to_string()),
+        owner: names.remove(&root.uid).unwrap_or_else(|| root.uid.to_string()),
         read_level: root.policy.read.to_string(),
         write_level: root.policy.write.to_string(),
         inline_bytes,
@@ -161,11 +166,7 @@ pub(crate) async fn containing(
     let place = Target::new(admin, path, Place::of_directory)?;
     let cluster = place.connect(wanted).await?;
     let (found, client) = (place.attributes(&cluster).await?, cluster.client);
-    let volume = client
-        .volumes()
-        .await?
-        .into_iter()
-        .find(|volume| volume.id == found.volume);
+    let volume = client.volume(found.volume).await?;
     let volume =
         volume.ok_or_else(|| Failure::usage(format!("{} is in no volume; see: dfs volume list", path.display())))?;
     Ok((client, volume, found))
@@ -182,12 +183,12 @@ enum IfPlain {
 async fn change(admin: &Admin, arguments: &VolumeRequest, if_plain: IfPlain) -> Outcome<Receipt> {
     let place = Target::new(admin, &arguments.path, Place::of_directory)?;
     let cluster = place.connect(Use::Change).await?;
-    let (directory, client, path) = (place.attributes(&cluster).await?.inode, cluster.client, &place.path);
+    let (found, client, path) = (place.attributes(&cluster).await?, cluster.client, &place.path);
+    let directory = found.inode;
     let known = client
-        .volumes()
+        .volume(found.volume)
         .await?
-        .into_iter()
-        .find(|volume| volume.root == directory);
+        .filter(|volume| volume.root == directory);
     if known.is_none() && if_plain == IfPlain::Refuse {
         return Err(Failure::usage(format!(
             "{} is not the directory of a volume; see: dfs volume list",
@@ -208,7 +209,7 @@ async fn change(admin: &Admin, arguments: &VolumeRequest, if_plain: IfPlain) -> 
     }
     let owner = match &arguments.owner {
         Some(NameOrId::Name(name)) => {
-            let user = find_user(&client.principals().await?, name)?.user.clone();
+            let user = find_user(&client, name).await?.user;
             Some((user.uid, Some(user.gid)))
         }
         Some(NameOrId::Number(uid)) => Some((*uid, None)),

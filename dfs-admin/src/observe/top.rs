@@ -94,7 +94,13 @@ impl Top {
 
     async fn find_names(&mut self) -> Option<()> {
         let admin = self.sources.admin.as_ref()?;
-        self.names.users = admin.principals().await.ok()?.all;
+        let users: BTreeSet<_> = self
+            .reports
+            .iter()
+            .filter_map(|it| dfs_common::UserId::of(it.from))
+            .collect();
+        let users = dfs_common::wire::listing::PrincipalSet::Numbered(users.into_iter().collect());
+        self.names.users = admin.principals_in(users).await.ok()?.all;
         let filtered = self.filter.iter().map(|(dimension, _)| *dimension);
         if !filtered.chain([self.by]).any(|it| it == Dimension::Directory) {
             return None;

@@ -1,11 +1,15 @@
 //! Adds, changes and removes users, services and mapped hosts.
 
 use clap::Args;
+use dfs_client::AdminClient;
 use dfs_command::{Failure, Outcome};
 use dfs_common::id_map::UNMAPPED;
+use dfs_common::principal::{FIRST_GID, FIRST_UID, LARGE_UID};
+use dfs_common::wire::listing::NewId;
 use dfs_common::wire::members::LoginChange;
 use dfs_common::{
-    HostMap, IdMap, IdRange, Principal, PrincipalChange, PrincipalKind, PrincipalName, Principals, Role, Standing, User,
+    ErrorCode, HostMap, IdMap, IdRange, Principal, PrincipalChange, PrincipalKind, PrincipalName, Principals, Role,
+    Roster, Standing, User,
 };
 
 use super::view;
@@ -16,9 +20,6 @@ use crate::messages::{NewToken, Receipt};
 use crate::names::{NameOrId, gid_of};
 use crate::principals::view::{NameRequest, PrincipalView};
 use crate::report;
-
-/// The first uid that a user gets without `--uid`. Local users have lower ones.
-const FIRST_UID: u32 = 100_000;
 
 #[derive(Clone, Debug, Args)]
 pub struct UserArgs {
@@ -92,7 +93,7 @@ pub(crate) async fn set(
         None => "is changed; its mounts notice at once",
     };
     change(admin, (noun, &request.name), done, &|known, mut it| {
-        apply(known, &mut it.user, &request.is)?;
+        apply(&known.roster, &mut it.user, &request.is)?;
         if let (PrincipalKind::Host(old), Some(new)) = (&mut it.kind, map) {
             old.uids = new.uids.clone().map_or_else(|| old.uids.clone(), IdMap);
             old.gids = new.gids.clone().map_or_else(|| old.gids.clone(), IdMap);
@@ -122,7 +123,12 @@ pub(crate) async fn set_standing(
 }
 
 pub(crate) async fn token(admin: &Admin, request: &PrincipalToken, noun: &str) -> Outcome<NewToken> {
-    let id = view::find(&admin.client().await?.principals().await?, noun, &request.name)?.id;
+    let id = view::find(
+        &admin.client().await?.principal_named(&request.name).await?,
+        noun,
+        &request.name,
+    )?
+    .id;
     invite(admin, (Role::Client, Some(id.0), None), &request.token).await
 }
 
@@ -135,25 +141,45 @@ fn new_host(map: &MapArgs) -> Outcome<PrincipalKind> {
     }))
 }
 
-fn apply(known: &Principals, user: &mut User, is: &UserArgs) -> Outcome<()> {
+fn apply(roster: &Roster, user: &mut User, is: &UserArgs) -> Outcome<()> {
     if let Some(roles) = &is.roles {
         user.roles = roles.iter().cloned().collect();
     }
     user.uid = is.uid.unwrap_or(user.uid);
     if let Some(gid) = &is.gid {
-        user.gid = gid_of(known, gid)?;
+        user.gid = gid_of(roster, gid)?;
     }
     if let Some(groups) = &is.groups {
         user.groups = groups
             .iter()
-            .map(|group| gid_of(known, group))
+            .map(|group| gid_of(roster, group))
             .collect::<Outcome<_>>()?;
     }
     Ok(())
 }
 
-/// The first number from `first` on that is nobody's uid or gid, and for which no host speaks.
-pub(crate) fn free_id(known: &Principals, new: Option<&HostMap>, first: u32) -> Outcome<u32> {
+/// A number that is nobody's uid or gid, and for which no host speaks.
+pub(crate) async fn free_id(client: &AdminClient, wanted: NewId) -> Outcome<u32> {
+    let found = match client.free_id(wanted.clone()).await {
+        Err(error) if error.code == ErrorCode::BadMessage => free_id_among(&client.principals().await?, &wanted),
+        found => found?,
+    };
+    found.ok_or_else(|| Failure::usage("no free number is near; name one with --uid or --gid"))
+}
+
+/// For a cluster whose upgrade to protocol 37 is not finalized.
+fn free_id_among(known: &Principals, wanted: &NewId) -> Option<u32> {
+    // Lower free uids may have belonged to users who own files.
+    let last_uid = known
+        .all
+        .iter()
+        .map(|it| it.user.uid)
+        .filter(|&uid| uid < LARGE_UID)
+        .max();
+    let (first, new) = match wanted {
+        NewId::Uid(new) => (last_uid.unwrap_or(0).max(FIRST_UID), new.as_ref()),
+        NewId::Gid => (FIRST_GID, None),
+    };
     let maps: Vec<&HostMap> = known.all.iter().filter_map(|it| it.kind.map()).chain(new).collect();
     let users = known.all.iter().map(|it| &it.user);
     let of_users = users.flat_map(|user| [user.uid, user.gid].into_iter().chain(user.groups.iter().copied()));
@@ -161,8 +187,7 @@ pub(crate) fn free_id(known: &Principals, new: Option<&HostMap>, first: u32) -> 
         of_users.chain(known.roster.groups.values().map(|it| it.gid)).collect();
     let is_free =
         |id: &u32| !taken.contains(id) && !maps.iter().any(|map| map.uids.covers(*id) || map.gids.covers(*id));
-    let found = (first..UNMAPPED).take(10_000_000).find(is_free);
-    found.ok_or_else(|| Failure::usage("no free number is near; name one with --uid or --gid"))
+    (first..UNMAPPED).take(10_000_000).find(is_free)
 }
 
 pub(crate) async fn add(
@@ -171,16 +196,11 @@ pub(crate) async fn add(
     kind: PrincipalKind,
 ) -> Outcome<PrincipalView> {
     let client = admin.client().await?;
-    let known = client.principals().await?;
-    // Lower free ones may have belonged to users who own files.
-    let last = known
-        .all
-        .iter()
-        .map(|it| it.user.uid)
-        .filter(|&uid| uid < 1 << 31)
-        .max();
-    let first = last.unwrap_or(0).max(FIRST_UID);
-    let uid = is.uid.map_or_else(|| free_id(&known, kind.map(), first), Ok)?;
+    let roster = client.roster().await?;
+    let uid = match is.uid {
+        Some(uid) => uid,
+        None => free_id(&client, NewId::Uid(kind.map().cloned())).await?,
+    };
     let mut user = User {
         name: name.clone(),
         roles: [].into(),
@@ -189,7 +209,7 @@ pub(crate) async fn add(
         groups: Vec::new(),
         disabled: false,
     };
-    apply(&known, &mut user, is)?;
+    apply(&roster, &mut user, is)?;
     let added = client
         .change_principals(PrincipalChange::Add(user.clone(), kind.clone()))
         .await;
@@ -202,7 +222,7 @@ pub(crate) async fn add(
         kind,
         standing: Standing::Enabled,
     };
-    Ok(view::view(&known, &principal))
+    Ok(view::view(&roster, &principal))
 }
 
 async fn change(
@@ -213,7 +233,7 @@ async fn change(
 ) -> Outcome<Receipt> {
     let loaded = admin.loaded()?;
     let client = admin.client().await?;
-    let known = client.principals().await?;
+    let known = client.principal_named(name).await?;
     // A removal can be repeated, in case the key service did not answer.
     let all = known.all.iter();
     let removed = all

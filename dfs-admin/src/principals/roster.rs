@@ -2,17 +2,16 @@
 
 use clap::Args;
 use dfs_command::{Failure, Outcome};
-use dfs_common::{PrincipalChange, PrincipalName, Principals, Standing, User};
+use dfs_common::wire::listing::{NewId, PAGE_MAX, PrincipalSet, Query};
+use dfs_common::{PrincipalChange, PrincipalName, Standing};
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::manage::free_id;
 use crate::admin::Admin;
-use crate::messages::{Empty, Receipt};
+use crate::messages::Receipt;
+use crate::paging::SERVED_USUAL;
 use crate::principals::view::NameRequest;
-
-/// The first gid that a group gets without `--gid`. Local groups have lower ones.
-const FIRST_GID: u32 = 90_000;
 
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct RosterView {
@@ -21,13 +20,29 @@ pub struct RosterView {
     pub gid: Option<u32>,
     pub state: &'static str,
     pub members: Vec<String>,
+    /// There may be more than `members` has; see: dfs user list
+    pub has_more_members: bool,
+}
+
+#[derive(Clone, Copy, Debug, Args)]
+pub struct MemberLimit {
+    /// Name at most this many members [default: 100; all with -o json]
+    #[arg(long, value_name = "COUNT")]
+    pub members: Option<u32>,
+}
+
+#[derive(Debug, Args)]
+pub struct RosterRequest {
+    pub name: PrincipalName,
+    #[command(flatten)]
+    pub limit: MemberLimit,
 }
 
 /// What differs between roles and groups.
 #[derive(Debug)]
 pub struct Roster {
     noun: &'static str,
-    views: fn(&Principals) -> Vec<RosterView>,
+    entries: fn(&dfs_common::Roster) -> Vec<(RosterView, PrincipalSet)>,
     set: fn(PrincipalName, Standing) -> PrincipalChange,
 }
 
@@ -41,13 +56,13 @@ pub struct GroupRequest {
 
 pub const ROLES: Roster = Roster {
     noun: "role",
-    views: roles,
+    entries: roles,
     set: PrincipalChange::SetRole,
 };
 
 pub const GROUPS: Roster = Roster {
     noun: "group",
-    views: groups,
+    entries: groups,
     set: PrincipalChange::SetGroup,
 };
 
@@ -57,20 +72,31 @@ pub(crate) async fn add_role(admin: &Admin, NameRequest { name }: &NameRequest) 
 }
 
 pub(crate) async fn add_group(admin: &Admin, GroupRequest { name, gid }: &GroupRequest) -> Outcome<Receipt> {
-    let known = admin.client().await?.principals().await?;
-    let gid = gid.map_or_else(|| free_id(&known, None, FIRST_GID), Ok)?;
+    let gid = match gid {
+        Some(gid) => *gid,
+        None => free_id(&admin.client().await?, NewId::Gid).await?,
+    };
     let said = format!("{name} is added");
     change(admin, PrincipalChange::AddGroup(name.clone(), gid), said).await
 }
 
-pub(crate) async fn list(admin: &Admin, _: &Empty, roster: &Roster) -> Outcome<Vec<RosterView>> {
-    Ok((roster.views)(&admin.client().await?.principals().await?))
+pub(crate) async fn list(admin: &Admin, limit: &MemberLimit, roster: &Roster) -> Outcome<Vec<RosterView>> {
+    let mut views = Vec::new();
+    for entry in (roster.entries)(&admin.client().await?.roster().await?) {
+        views.push(with_members(admin, entry, *limit).await?);
+    }
+    Ok(views)
 }
 
-pub(crate) async fn show(admin: &Admin, NameRequest { name }: &NameRequest, roster: &Roster) -> Outcome<RosterView> {
-    let (all, noun) = (list(admin, &Empty {}, roster).await?, roster.noun);
-    let found = all.into_iter().find(|view| view.name == name.as_str());
-    found.ok_or_else(|| Failure::unknown(format!("there is no {noun} {name}; see: dfs {noun} list")))
+pub(crate) async fn show(
+    admin: &Admin,
+    RosterRequest { name, limit }: &RosterRequest,
+    roster: &Roster,
+) -> Outcome<RosterView> {
+    let (all, noun) = ((roster.entries)(&admin.client().await?.roster().await?), roster.noun);
+    let found = all.into_iter().find(|(view, _)| view.name == name.as_str());
+    let found = found.ok_or_else(|| Failure::unknown(format!("there is no {noun} {name}; see: dfs {noun} list")))?;
+    with_members(admin, found, *limit).await
 }
 
 pub(crate) async fn set(
@@ -88,35 +114,58 @@ async fn change(admin: &Admin, change: PrincipalChange, said: String) -> Outcome
     changed.map(|_| Receipt::new(said)).map_err(Failure::plain)
 }
 
-fn members(known: &Principals, has: impl Fn(&User) -> bool) -> Vec<String> {
-    let users = known.present().map(|principal| &principal.user);
-    users
-        .filter(|user| has(user))
-        .map(|user| user.name.to_string())
-        .collect()
+async fn with_members(
+    admin: &Admin,
+    (mut view, set): (RosterView, PrincipalSet),
+    MemberLimit { members }: MemberLimit,
+) -> Outcome<RosterView> {
+    let limit = match (members.map(|it| it as usize), admin.is_command()) {
+        (members, true) => members.unwrap_or(usize::MAX),
+        (members, false) => members.unwrap_or(SERVED_USUAL).min(PAGE_MAX),
+    };
+    let (client, mut query) = (admin.client().await?, Query::of(set));
+    loop {
+        let left = limit - view.members.len();
+        query.limit = u32::try_from(left).unwrap_or(u32::MAX);
+        let (page, _) = client.principal_page(&query).await?;
+        view.has_more_members = page.next.is_some() || page.entries.len() > left;
+        view.members
+            .extend(page.entries.into_iter().take(left).map(|it| it.user.name.into()));
+        query.after = page.next;
+        if query.after.is_none() || view.members.len() == limit {
+            return Ok(view);
+        }
+    }
 }
 
-fn roles(known: &Principals) -> Vec<RosterView> {
-    let present = known
-        .roster
-        .roles
-        .iter()
-        .filter(|(name, _)| known.roster.has_role(name));
-    let views = present.map(|(name, standing)| RosterView {
+fn without_members(name: &PrincipalName, gid: Option<u32>, standing: Standing) -> RosterView {
+    RosterView {
         name: name.to_string(),
-        gid: None,
+        gid,
         state: standing.name(),
-        members: members(known, |user| user.roles.contains(name)),
-    });
-    views.collect()
+        members: Vec::new(),
+        has_more_members: false,
+    }
 }
 
-fn groups(known: &Principals) -> Vec<RosterView> {
-    let views = known.roster.present_groups().map(|(name, group)| RosterView {
-        name: name.to_string(),
-        gid: Some(group.gid),
-        state: group.standing.name(),
-        members: members(known, |user| user.is_in(group.gid)),
+fn roles(known: &dfs_common::Roster) -> Vec<(RosterView, PrincipalSet)> {
+    let present = known.roles.iter().filter(|(name, _)| known.has_role(name));
+    let entries = present.map(|(name, &standing)| {
+        (
+            without_members(name, None, standing),
+            PrincipalSet::WithRole(name.clone()),
+        )
     });
-    views.collect()
+    entries.collect()
+}
+
+fn groups(known: &dfs_common::Roster) -> Vec<(RosterView, PrincipalSet)> {
+    let present = known.present_groups();
+    let entries = present.map(|(name, it)| {
+        (
+            without_members(name, Some(it.gid), it.standing),
+            PrincipalSet::InGroup(it.gid),
+        )
+    });
+    entries.collect()
 }

@@ -5,12 +5,14 @@ use dfs_command::args::seconds;
 use dfs_command::{Failure, Outcome, output};
 use dfs_common::quantity::read_count;
 use dfs_common::wire::gateway::{Identity, Limited, Rate};
+use dfs_common::wire::listing::Query;
 use dfs_common::{Permissions, PrincipalName, TokenId};
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::admin::Admin;
 use crate::messages::{Empty, NewToken, Receipt};
+use crate::paging::{PageRequest, viewed};
 
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct NewKey {
@@ -69,6 +71,8 @@ pub struct S3KeyRequest {
 pub struct S3KeyFilter {
     /// Only those of this user
     pub user: Option<PrincipalName>,
+    #[command(flatten)]
+    pub page: PageRequest,
 }
 
 #[derive(Debug, Args)]
@@ -117,10 +121,10 @@ pub(crate) async fn add_key(admin: &Admin, request: &S3KeyRequest) -> Outcome<Ne
     })
 }
 
-pub(crate) async fn keys(admin: &Admin, S3KeyFilter { user }: &S3KeyFilter) -> Outcome<Vec<KeyView>> {
-    let mut keys = admin.client().await?.s3_keys().await?;
-    keys.retain(|key| user.as_ref().is_none_or(|user| *user == key.name));
-    Ok(keys.iter().map(key_view).collect())
+pub(crate) async fn keys(admin: &Admin, S3KeyFilter { user, page }: &S3KeyFilter) -> Outcome<Vec<KeyView>> {
+    let client = admin.client().await?;
+    let fetch = async |query: &Query<_, _>| Ok(viewed(client.s3_key_page(query).await?, |it| Some(key_view(&it))));
+    page.collect(admin, user.clone(), fetch).await
 }
 
 pub(crate) async fn revoke_key(admin: &Admin, S3KeyRevocation { access_key }: &S3KeyRevocation) -> Outcome<Receipt> {

@@ -5,12 +5,14 @@ use std::path::PathBuf;
 use clap::Args;
 use dfs_command::args::seconds;
 use dfs_command::{Outcome, output};
+use dfs_common::wire::listing::Query;
 use dfs_common::{Permissions, PrincipalName, TokenId, TokenInfo, TokenRequest};
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::admin::Admin;
-use crate::messages::{Empty, NewToken, Receipt};
+use crate::messages::{NewToken, Receipt};
+use crate::paging::{PageRequest, viewed};
 use crate::paths::place::{Cluster, Place, Use};
 use crate::paths::target::Target;
 use crate::report;
@@ -74,8 +76,10 @@ pub(crate) async fn issue(admin: &Admin, request: &TokenIssue) -> Outcome<NewTok
     Ok(NewToken { token })
 }
 
-pub(crate) async fn list(admin: &Admin, _: &Empty) -> Outcome<Vec<TokenView>> {
-    Ok(admin.client().await?.tokens().await?.into_iter().map(view).collect())
+pub(crate) async fn list(admin: &Admin, page: &PageRequest) -> Outcome<Vec<TokenView>> {
+    let client = admin.client().await?;
+    let fetch = async |query: &Query<_, _>| Ok(viewed(client.token_page(query).await?, |it| Some(view(it))));
+    page.collect(admin, (), fetch).await
 }
 
 pub(crate) async fn revoke(admin: &Admin, TokenRevocation { id }: &TokenRevocation) -> Outcome<Receipt> {

@@ -2,13 +2,14 @@
 
 use clap::Args;
 use dfs_command::{Failure, Outcome};
-use dfs_common::{Principal, PrincipalName, Principals};
+use dfs_common::wire::listing::{PrincipalSet, Query};
+use dfs_common::{Principal, PrincipalName, Principals, Roster};
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::admin::Admin;
-use crate::messages::Empty;
-use crate::names::group_name;
+use crate::names::{NameOrId, gid_of, group_name};
+use crate::paging::{PageRequest, viewed};
 
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct PrincipalView {
@@ -47,19 +48,42 @@ pub struct NameRequest {
     pub name: PrincipalName,
 }
 
-pub(crate) async fn list(admin: &Admin, _: &Empty, noun: &str) -> Outcome<Vec<PrincipalView>> {
-    let known = admin.client().await?.principals().await?;
-    let all = known.present().filter(|it| it.kind.noun() == noun);
-    Ok(all.map(|it| view(&known, it)).collect())
+#[derive(Debug, Args)]
+pub struct PrincipalFilter {
+    /// Only those with this role
+    #[arg(long, value_name = "ROLE", conflicts_with = "group")]
+    pub role: Option<PrincipalName>,
+    /// Only those in this group, by name or number
+    #[arg(long, value_name = "GROUP")]
+    pub group: Option<NameOrId>,
+    #[command(flatten)]
+    pub page: PageRequest,
+}
+
+pub(crate) async fn list(admin: &Admin, filter: &PrincipalFilter, kind: &PrincipalSet) -> Outcome<Vec<PrincipalView>> {
+    let client = admin.client().await?;
+    let set = match (&filter.role, &filter.group) {
+        (Some(role), _) if !client.roster().await?.has_role(role) => {
+            return Err(Failure::unknown(format!("there is no role {role}; see: dfs role list")));
+        }
+        (Some(role), _) => PrincipalSet::WithRole(role.clone()),
+        (_, Some(group)) => PrincipalSet::InGroup(gid_of(&client.roster().await?, group)?),
+        _ => kind.clone(),
+    };
+    let fetch = async |query: &Query<_, _>| {
+        let (page, roster) = client.principal_page(query).await?;
+        Ok(viewed(page, |it| kind.contains(&it).then(|| view(&roster, &it))))
+    };
+    filter.page.collect(admin, set, fetch).await
 }
 
 pub(crate) async fn show(admin: &Admin, request: &NameRequest, noun: &str) -> Outcome<PrincipalDetail> {
     let client = admin.client().await?;
-    let (known, sessions) = (client.principals().await?, client.sessions().await?);
+    let (known, sessions) = (client.principal_named(&request.name).await?, client.sessions().await?);
     let principal = find(&known, noun, &request.name)?;
     let own = sessions.into_iter().filter(|it| it.client == Some(principal.id.into()));
     Ok(PrincipalDetail {
-        view: view(&known, principal),
+        view: view(&known.roster, principal),
         mounts: own.map(|session| session.label).collect(),
     })
 }
@@ -78,8 +102,8 @@ pub fn find<'a>(known: &'a Principals, noun: &str, name: &PrincipalName) -> Outc
     }
 }
 
-pub fn view(known: &Principals, Principal { id, user, kind, .. }: &Principal) -> PrincipalView {
-    let group = |gid: &u32| group_name(known, *gid).unwrap_or_else(|| gid.to_string());
+pub fn view(roster: &Roster, Principal { id, user, kind, .. }: &Principal) -> PrincipalView {
+    let group = |gid: &u32| group_name(roster, *gid).unwrap_or_else(|| gid.to_string());
     PrincipalView {
         name: user.name.to_string(),
         number: id.0,

@@ -1,5 +1,6 @@
 //! Lists snapshots and their differences.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -90,7 +91,10 @@ pub(crate) async fn list(admin: &Admin, SnapshotFilter { path }: &SnapshotFilter
     let mut snapshots = client.snapshots().await.map_err(Failure::plain)?;
     snapshots.retain(|snapshot| is_wanted(&snapshot.volume));
     let schedules = client.protection().await?.schedules;
-    let paths = volume_paths(&client).await?;
+    let mut listed: BTreeSet<VolumeId> = snapshots.iter().map(|it| it.volume).collect();
+    listed.extend(schedules.keys().copied().filter(is_wanted));
+    let [first, last] = [listed.first(), listed.last()].map(|id| id.copied().unwrap_or(VolumeId::DEFAULT));
+    let paths = volume_paths(&client, first..=last).await?;
     let space = client
         .snapshot_space()
         .await
@@ -101,9 +105,6 @@ pub(crate) async fn list(admin: &Admin, SnapshotFilter { path }: &SnapshotFilter
         let exclusive_bytes = space.map(|space| space.exclusive.get(&it.id).copied().unwrap_or(0));
         SnapshotView::new(it, paths.get(&it.volume).cloned(), exclusive_bytes)
     };
-    let is_listed = |volume: &VolumeId| {
-        is_wanted(volume) && (schedules.contains_key(volume) || snapshots.iter().any(|it| it.volume == *volume))
-    };
     let volume = |&volume: &VolumeId| ScheduleView {
         volume,
         path: paths.get(&volume).cloned(),
@@ -112,7 +113,7 @@ pub(crate) async fn list(admin: &Admin, SnapshotFilter { path }: &SnapshotFilter
     };
     Ok(SnapshotList {
         snapshots: snapshots.iter().map(view).collect(),
-        volumes: paths.keys().filter(|it| is_listed(it)).map(volume).collect(),
+        volumes: paths.keys().filter(|it| listed.contains(it)).map(volume).collect(),
     })
 }
 

@@ -7,6 +7,7 @@
 mod audit;
 mod content;
 mod journal;
+mod principals;
 mod scope;
 mod walk;
 
@@ -250,7 +251,7 @@ impl Backup {
         let old = run.last.as_ref().map(|last| &last.root);
         let (root, audit_header) = tokio::join!(walk.top(top, old), audit_header());
         let root = root?;
-        let principals = walk.packer.add_value(&self.cluster.admin.principals().await?).await?;
+        let (principals, earlier_principals) = principals::store(&self.cluster.admin, &walk.packer).await?;
         let audit = audit::store(&self.cluster, &walk.packer, trusted.map_or(&[], |last| &last.audit)).await?;
         let added = walk.packer.finish().await?;
         let manifest = Manifest {
@@ -266,6 +267,7 @@ impl Backup {
             snapshots,
             root,
             principals,
+            earlier_principals,
             audit_header,
             audit,
             skipped: self.tally.problems().0,
@@ -289,7 +291,7 @@ impl Backup {
         run.lock.check()?;
         run.journal.unfinished = None;
         repository.put_sealed(&self.journal_name(), &run.journal).await?;
-        repository.put_sealed(&name, manifest).await?;
+        repository.put_manifest(&name, manifest).await?;
         let confirmed = async {
             run.lock.confirm(repository).await?;
             let packs = repository.packs().await?;

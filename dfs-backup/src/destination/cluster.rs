@@ -60,11 +60,8 @@ pub(crate) async fn cluster_directory(
     reach: Reach,
 ) -> Result<Arc<dyn Directory>> {
     let (admin, attributes) = (&cluster.admin, cluster.attributes(top).await?);
-    let roles = match admin.principals().await {
-        Ok(principals) => {
-            let roster = principals.roster;
-            Some(roster.roles.keys().filter(|it| roster.has_role(it)).cloned().collect())
-        }
+    let roles = match admin.roster().await {
+        Ok(roster) => Some(roster.roles.keys().filter(|it| roster.has_role(it)).cloned().collect()),
         // Only administrators may ask.
         Err(_) if reach == Reach::OneVolume => None,
         Err(error) => return Err(error.into()),

@@ -5,8 +5,9 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use dfs_admin::PathRequest;
 use dfs_admin::namespace::access::{AclCheck, AclQuestion, AclRequest};
+use dfs_admin::paging::PageRequest;
 use dfs_admin::principals::token::{TokenIssue, TokenRevocation};
-use dfs_command::{ClusterArgs, ShowArgs};
+use dfs_command::ClusterArgs;
 
 use crate::calling::{Action, Query};
 
@@ -36,7 +37,7 @@ pub(crate) enum TokenVerb {
         within: Option<PathBuf>,
     },
     /// List the tokens that are valid
-    List(ShowArgs),
+    List(Query<PageRequest>),
     /// End a token, those that narrow it, and their mounts
     Revoke(Action<TokenRevocation>),
     /// Show what a token says, without checking it

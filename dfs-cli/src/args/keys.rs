@@ -4,19 +4,20 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use dfs_admin::keys::retire::RotateRequest;
+use dfs_admin::paging::PageRequest;
 use dfs_command::ShowArgs;
 use dfs_daemon::args::ServeArgs;
 use dfs_setup::args::keys::{BackupArgs, CustodiansVerb, RestoreArgs};
 use dfs_setup::args::servers::ServerVerb;
 
-use crate::calling::Action;
+use crate::calling::{Action, Query};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeysVerb {
     /// Show each key server and its wrapper; this works without a quorum
     Status(ShowArgs),
     /// List the key versions of each volume, and the progress of rotations
-    List(ShowArgs),
+    List(Query<PageRequest>),
     /// Give a volume a new key at once; its files' keys are wrapped again in the background, and
     /// the old versions are destroyed last
     Rotate(Action<RotateRequest>),

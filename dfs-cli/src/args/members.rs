@@ -57,6 +57,9 @@ pub(crate) enum LoginVerb {
         /// The authorities of its certificate, in PEM [default: those of each key server's system]
         #[arg(long, value_name = "FILE")]
         ca: Option<PathBuf>,
+        /// At gateways, a user without a subject is found by the name in this claim, such as email
+        #[arg(long, value_name = "CLAIM", conflicts_with = "remove")]
+        user_claim: Option<String>,
         /// Nobody can log in at a provider any more
         #[arg(long)]
         remove: bool,

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use dfs_admin::principals::manage::{PrincipalRequest, PrincipalToken};
-use dfs_admin::principals::roster::GroupRequest;
-use dfs_admin::principals::view::NameRequest;
+use dfs_admin::principals::roster::{GroupRequest, MemberLimit, RosterRequest};
+use dfs_admin::principals::view::{NameRequest, PrincipalFilter};
 use dfs_command::{ClusterArgs, ShowArgs};
 use dfs_common::PrincipalName;
 
@@ -18,6 +18,22 @@ pub(crate) enum UserVerb {
     Any(PrincipalVerb<PrincipalRequest>),
     #[command(flatten)]
     Login(LoginVerb),
+    /// Add the users in a CSV file or in JSON lines; it can be repeated, and changes nobody who exists
+    Import(ImportUsersArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ImportUsersArgs {
+    /// The file, or - for standard input. Its columns: name, and any of roles, uid, gid, groups and disabled
+    pub(crate) file: PathBuf,
+    /// The column with the users' names [default: username, login, name or email]
+    #[arg(long, value_name = "COLUMN")]
+    pub(crate) name_column: Option<String>,
+    /// Besides the names, read only these columns, such as roles,uid; without any, none
+    #[arg(long, value_name = "COLUMNS", value_delimiter = ',', num_args = 0..=1)]
+    pub(crate) only: Option<Vec<String>>,
+    #[command(flatten)]
+    pub(crate) show: ShowArgs,
 }
 
 /// The verbs for users, services and hosts. `R` describes one of them.
@@ -32,7 +48,7 @@ pub(crate) enum PrincipalVerb<R: Args> {
         to: Option<PathBuf>,
     },
     /// List them
-    List(ShowArgs),
+    List(Query<PrincipalFilter>),
     /// Show one, with its mounts
     Show(Query<NameRequest>),
     /// Change what the options name
@@ -76,9 +92,9 @@ pub(crate) enum GroupVerb {
 #[derive(Debug, Subcommand)]
 pub(crate) enum RosterVerb {
     /// List them, with their members
-    List(ShowArgs),
+    List(Query<MemberLimit>),
     /// Show one
-    Show(Query<NameRequest>),
+    Show(Query<RosterRequest>),
     /// Treat its members as if they did not have it; their mounts notice at once
     Disable(Action<NameRequest>),
     /// Let a disabled one count again

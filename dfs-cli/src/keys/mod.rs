@@ -12,7 +12,7 @@ use crate::calling;
 pub(crate) fn run(verb: &KeysVerb) -> Outcome {
     match verb {
         KeysVerb::Status(arguments) => show::status(arguments),
-        KeysVerb::List(arguments) => calling::list(arguments, Admin::keys_list, |all| show::print_list(all)),
+        KeysVerb::List(it) => it.print(Admin::keys_list, |all| show::print_list(all)),
         KeysVerb::Rotate(it) => match calling::call(&it.cluster, Admin::keys_rotate, &it.request)?.skipped_files {
             0 => Ok(Code::Ok),
             _ => Ok(Code::Degraded),

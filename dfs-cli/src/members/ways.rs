@@ -27,6 +27,7 @@ pub(crate) fn set(verb: &LoginVerb) -> Outcome {
             client_secret,
             proxy,
             ca,
+            user_claim,
             cluster,
             ..
         } => block_on(async {
@@ -46,8 +47,13 @@ pub(crate) fn set(verb: &LoginVerb) -> Outcome {
                 .set_provider_with(provider, options)
                 .await
                 .map_err(Failure::plain)?;
+            if let Some(claim) = user_claim {
+                let set = client.set_user_claim(claim.trim().to_owned()).await;
+                set.map_err(|error| Failure::plain(error.context("the provider is set, but not its claim")))?;
+            }
             client.close().await;
             output::line(match issuer {
+                Some(_) if user_claim.is_some() => "The provider answers, and gateways accept its tokens.",
                 Some(_) => "The provider answers. Next, for each user: dfs user subject NAME SUBJECT",
                 None => "Nobody can log in at a provider any more.",
             });

@@ -14,7 +14,7 @@ pub(crate) fn run(verb: &VolumeVerb) -> Outcome {
         VolumeVerb::Set(it) => it.send(Admin::volume_set),
         VolumeVerb::Remove(it) => it.send(Admin::volume_remove),
         VolumeVerb::Show(it) => it.print(Admin::volume_show, print_one),
-        VolumeVerb::List(show) => calling::list(show, Admin::volume_list, |all| print(all)),
+        VolumeVerb::List(it) => it.print(Admin::volume_list, |all| print(all)),
     }
 }
 

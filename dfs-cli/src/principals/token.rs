@@ -1,8 +1,10 @@
 //! `dfs token`: gives, lists, checks and revokes tokens.
 
+use dfs_admin::Admin;
 use dfs_admin::principals::token::TokenView;
-use dfs_admin::{Admin, Empty};
 use dfs_command::{ClusterArgs, Code, Failure, Outcome, block_on, config, files, output};
+use dfs_common::TokenId;
+use dfs_common::wire::listing::Query;
 use dfs_common::{ClusterId, UserId};
 use dfs_crypto::token::{self, Claims};
 
@@ -18,7 +20,7 @@ pub(crate) fn run(verb: &TokenVerb) -> Outcome {
             output::line(&calling::call(&wanted.cluster, Admin::token_issue, &request)?.token);
             Ok(Code::Ok)
         }
-        TokenVerb::List(show) => calling::list(show, Admin::token_list, |all| print(all)),
+        TokenVerb::List(it) => it.print(Admin::token_list, |all| print(all)),
         TokenVerb::Revoke(it) => it.send(Admin::token_revoke),
         TokenVerb::Inspect { file } => {
             let claims = token::inspect(&files::read_text(file)?).map_err(dfs_common::Error::from)?;
@@ -68,8 +70,20 @@ fn verify(text: &str, keys: &str, cluster: ClusterId) -> Outcome<Claims> {
 fn verify_with_cluster(text: &str, cluster: &ClusterArgs) -> Outcome<Claims> {
     let (known, id) = block_on(keys(cluster))?;
     let claims = verify(text, &known, id)?;
-    let tokens = calling::call(cluster, Admin::token_list, &Empty {})?;
-    if tokens.iter().any(|token| token.id == claims.jti) {
+    let id: TokenId = claims.jti.parse()?;
+    let before = u128::from_be_bytes(id.0).checked_sub(1);
+    let query = Query {
+        after: before.map(|it| TokenId(it.to_be_bytes())),
+        limit: 1,
+        ..Query::of(())
+    };
+    let mut is_listed = false;
+    calling::with_admin(cluster, async |admin| {
+        let page = admin.client().await?.token_page(&query).await?;
+        is_listed = page.entries.iter().any(|token| token.id == id);
+        Ok(Code::Ok)
+    })?;
+    if is_listed {
         return Ok(claims);
     }
     let asks = config::find(cluster)?.strongest_credentials()?.name();

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use clap::Args;
 use dfs_admin::principals::manage::{HostRequest, PrincipalRequest, PrincipalToken};
-use dfs_admin::principals::view::{self, NameRequest, PrincipalDetail, PrincipalView};
-use dfs_admin::{Admin, Empty, Method, NewToken, Receipt};
+use dfs_admin::principals::view::{self, NameRequest, PrincipalDetail, PrincipalFilter, PrincipalView};
+use dfs_admin::{Admin, Method, NewToken, Receipt};
 use dfs_command::output::{self, or_dash};
 use dfs_command::{Code, Failure, Outcome, block_on, config};
 use dfs_common::{CertificateIssue, NodeName, UserId};
@@ -18,7 +18,7 @@ use crate::calling::{self, Action};
 pub(crate) struct Methods<R> {
     noun: &'static str,
     add: Method<R, PrincipalView>,
-    list: Method<Empty, Vec<PrincipalView>>,
+    list: Method<PrincipalFilter, Vec<PrincipalView>>,
     show: Method<NameRequest, PrincipalDetail>,
     set: Method<R, Receipt>,
     disable: Method<NameRequest, Receipt>,
@@ -67,7 +67,7 @@ pub(crate) fn run<R: Args>(verb: &PrincipalVerb<R>, methods: &Methods<R>) -> Out
     let noun = methods.noun;
     match verb {
         PrincipalVerb::Add { described, to } => add(described, to.as_deref(), methods),
-        PrincipalVerb::List(show) => calling::list(show, methods.list, |all| super::roster::print(noun, all, cells)),
+        PrincipalVerb::List(it) => it.print(methods.list, |all| super::roster::print(noun, all, cells)),
         PrincipalVerb::Show(it) => it.print(methods.show, |PrincipalDetail { view, mounts }| {
             let certificate = NodeName::from(UserId(view.number)).to_string();
             let more = [("CERTIFICATE", certificate), ("MOUNTS", or_dash(mounts))];
@@ -82,7 +82,7 @@ pub(crate) fn run<R: Args>(verb: &PrincipalVerb<R>, methods: &Methods<R>) -> Out
             let loaded = config::find(cluster)?;
             check_target(&loaded, to)?;
             let client = loaded.connect_admin().await?;
-            let id = view::find(&client.principals().await?, noun, name)?.id;
+            let id = view::find(&client.principal_named(name).await?, noun, name)?.id;
             let required = client.revoked().await?.remove(&id.into()).unwrap_or_default();
             client.close().await;
             issue(&loaded, (id, name, required), to)?;

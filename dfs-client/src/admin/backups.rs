@@ -27,7 +27,10 @@ impl AdminClient {
 
     /// From the first backup on, versions are destroyed only when a backup has their successor.
     pub async fn key_backup_stored(&self, record: BackupRecord) -> Result<()> {
-        self.update_keys(KeyUpdate::BackupStored(record)).await.map(drop)
+        for piece in record.into_pieces() {
+            self.update_keys(KeyUpdate::BackupStored(piece)).await?;
+        }
+        Ok(())
     }
 
     pub async fn forget_key_backup(&self, place: String) -> Result<()> {

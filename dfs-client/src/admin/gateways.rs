@@ -1,8 +1,6 @@
 //! Calls about S3 keys, bearer tokens, rate limits and running transactions.
 
-use dfs_common::wire::gateway::{
-    GatewayAnswer, GatewayRequest, GatewayToken, Identity, Limited, Proof, Rate, RateLimits,
-};
+use dfs_common::wire::gateway::{GatewayAnswer, GatewayRequest, GatewayToken, Limited, Proof, Rate, RateLimits};
 use dfs_common::wire::keys::{KeyRequest, KeyResponse};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update};
 use dfs_common::wire::transaction::{TransactionAnswer, TransactionRequest, TransactionStatus};
@@ -52,14 +50,6 @@ impl AdminClient {
             seconds: Some(seconds),
         };
         self.issue(Update::IssueGatewayToken(request)).await
-    }
-
-    pub async fn s3_keys(&self) -> Result<Vec<Identity>> {
-        let request = MetaRequest::Gateway(GatewayRequest::S3Keys);
-        match self.ask(&request, "the list of S3 keys").await? {
-            MetaResponse::Gateway(GatewayAnswer::S3Keys(keys)) => Ok(keys),
-            _ => Err(mismatch("metadata server")),
-        }
     }
 
     pub async fn rate_limits(&self) -> Result<RateLimits> {

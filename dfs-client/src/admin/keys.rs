@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use dfs_common::wire::keys::{KeyRequest, KeyResponse, KeyServerStatus, KeyUpdate, Master, PublicKey};
+use dfs_common::wire::keys::{
+    KeyRequest, KeyResponse, KeyServerStatus, KeyUpdate, Master, PublicKey, VOLUMES_TOGETHER,
+};
 use dfs_common::wire::members::{Invitation, LoginChange, Provider, ProviderOptions};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, Notices, Update};
 use dfs_common::wire::namespace::{Attributes, FileAttributes};
-use dfs_common::{KekVersion, MetaId, MetaPlace, NodeName, PrincipalName, Result, Role, UserId, VolumeId};
+use dfs_common::{ErrorCode, KekVersion, MetaId, MetaPlace, NodeName, PrincipalName, Result, Role, UserId, VolumeId};
 use dfs_crypto::{BlockCipher, Keyring, MasterKey};
 use dfs_net::GroupLeader;
 use tokio::task::JoinSet;
@@ -28,6 +30,37 @@ const CHANGE_DEADLINE: Duration = Duration::from_secs(15);
 struct NoKeyService;
 
 dfs_common::error_code!(NoKeyService => NotSupported);
+
+async fn status_from(service: &GroupLeader, server: MetaId, first: VolumeId, limit: usize) -> Result<KeyServerStatus> {
+    let (mut volumes, mut next) = (BTreeMap::new(), first);
+    loop {
+        let wanted = (limit - volumes.len()).min(VOLUMES_TOGETHER);
+        let request = KeyRequest::StatusFrom {
+            first: next,
+            limit: wanted as u32,
+        };
+        let answer = match service.ask_one(server, &request, STATUS_DEADLINE).await {
+            // A server of protocol 36 sends all volumes.
+            Err(error) if error.code == ErrorCode::BadMessage => {
+                service.ask_one(server, &KeyRequest::Status, STATUS_DEADLINE).await
+            }
+            answer => answer,
+        };
+        let KeyResponse::Status(mut status) = answer? else {
+            return Err(mismatch("key server"));
+        };
+        let before = volumes.len();
+        volumes.extend(status.volumes.split_off(&next).into_iter().take(wanted));
+        match volumes
+            .keys()
+            .next_back()
+            .and_then(|last: &VolumeId| last.0.checked_add(1))
+        {
+            Some(after) if volumes.len() == before + wanted && volumes.len() < limit => next = VolumeId(after),
+            _ => return Ok(KeyServerStatus { volumes, ..*status }),
+        }
+    }
+}
 
 impl AdminClient {
     /// What opens the files of this cluster: `ring`, and the key service if there is one.
@@ -56,19 +89,23 @@ impl AdminClient {
             .ok_or(NoKeyService)?)
     }
 
-    /// Asks all key servers at once, so it works without a quorum.
+    /// Asks all key servers at once, so it works without a quorum. With many volumes, use
+    /// [`Self::key_servers_from`].
     pub async fn key_servers(&self) -> Result<BTreeMap<MetaId, Result<KeyServerStatus>>> {
+        self.key_servers_from(VolumeId(0), usize::MAX).await
+    }
+
+    /// The same with at most `limit` volumes, from `first` on.
+    pub async fn key_servers_from(
+        &self,
+        first: VolumeId,
+        limit: usize,
+    ) -> Result<BTreeMap<MetaId, Result<KeyServerStatus>>> {
         let service = Arc::new(self.find_key_service().await?);
         let mut asked = JoinSet::new();
         for id in service.ids() {
             let service = Arc::clone(&service);
-            asked.spawn(async move {
-                let status = match service.ask_one(id, &KeyRequest::Status, STATUS_DEADLINE).await {
-                    Ok(KeyResponse::Status(status)) => Ok(*status),
-                    other => other.and_then(|_| Err(mismatch("key server"))),
-                };
-                (id, status)
-            });
+            asked.spawn(async move { (id, status_from(&service, id, first, limit).await) });
         }
         Ok(asked.join_all().await.into_iter().collect())
     }
@@ -175,6 +212,12 @@ impl AdminClient {
         self.update_keys(KeyUpdate::SetProvider(provider, options))
             .await
             .map(drop)
+    }
+
+    /// At gateways, an ID token whose subject is nobody's then belongs to the user whose name is
+    /// in this claim. Setting the provider again ends that.
+    pub async fn set_user_claim(&self, claim: String) -> Result<()> {
+        self.update_keys(KeyUpdate::SetUserClaim(claim)).await.map(drop)
     }
 
     pub(super) async fn sign_token(&self, id: dfs_common::TokenId) -> Result<String> {

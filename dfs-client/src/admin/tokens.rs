@@ -1,7 +1,7 @@
 //! Calls about tokens.
 
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update};
-use dfs_common::{Result, TokenId, TokenInfo, TokenRequest};
+use dfs_common::{Result, TokenId, TokenRequest};
 
 use super::{AdminClient, mismatch};
 
@@ -31,13 +31,6 @@ impl AdminClient {
     pub async fn revoke_token(&self, id: TokenId) -> Result<()> {
         let what = format!("the revocation of token {id}");
         self.have_done(Update::RevokeToken(id), &what).await
-    }
-
-    pub async fn tokens(&self) -> Result<Vec<TokenInfo>> {
-        match self.ask(&MetaRequest::Tokens, "the list of tokens").await? {
-            MetaResponse::Tokens(tokens) => Ok(tokens),
-            _ => Err(mismatch("metadata server")),
-        }
     }
 
     /// The public keys that verify tokens, as a JSON Web Key Set.

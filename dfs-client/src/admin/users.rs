@@ -1,18 +1,26 @@
 //! Calls about the users of the cluster.
 
 use dfs_common::grants::{GRANTS_ATTRIBUTE, Grants};
+use dfs_common::wire::import::{ImportOutcome, ImportedUser};
 use dfs_common::wire::members::Revoked;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update};
 use dfs_common::wire::namespace::{AccessAnswer, NamespaceAnswer, NamespaceRead};
-use dfs_common::{NodeName, PrincipalChange, PrincipalName, Principals, Result, UserId};
+use dfs_common::{NodeName, PrincipalChange, PrincipalName, Result, UserId};
 
 use super::{AdminClient, mismatch};
 
 impl AdminClient {
-    /// All principals, roles and groups.
-    pub async fn principals(&self) -> Result<Principals> {
-        match self.ask(&MetaRequest::Principals, "the users of the cluster").await? {
-            MetaResponse::Principals(principals) => Ok(principals),
+    /// Adds those of these people who are missing, at most
+    /// [`IMPORTED_MAX`](dfs_common::wire::import::IMPORTED_MAX).
+    ///
+    /// # Errors
+    /// `BadMessage` until the upgrade to protocol 37 is finalized.
+    pub async fn import_users(&self, users: Vec<ImportedUser>) -> Result<ImportOutcome> {
+        match self
+            .ask(&Update::ImportUsers(users).once(), "an import of users")
+            .await?
+        {
+            MetaResponse::Imported(outcome) => Ok(outcome),
             _ => Err(mismatch("metadata server")),
         }
     }

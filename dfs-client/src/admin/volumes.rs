@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update};
 use dfs_common::wire::removal::{Removal, RemovalAction};
-use dfs_common::{Account, InodeId, Quota, Result, VolumeChange, VolumeId, VolumeInfo};
+use dfs_common::{Account, InodeId, Quota, Result, VolumeChange, VolumeId};
 
 use super::{AdminClient, mismatch};
 
@@ -25,9 +25,13 @@ impl AdminClient {
         }
     }
 
-    pub async fn volumes(&self) -> Result<Vec<VolumeInfo>> {
-        match self.ask(&MetaRequest::Volumes, "the list of volumes").await? {
-            MetaResponse::Volumes(volumes) => Ok(volumes),
+    /// The next of [`Self::quotas`]. An empty page ends them.
+    pub async fn quota_page(&self, volume: VolumeId, after: Option<Account>) -> Result<Vec<(Account, Quota)>> {
+        match self
+            .ask(&MetaRequest::Quotas { volume, after }, "the quotas of a volume")
+            .await?
+        {
+            MetaResponse::Quotas(page) => Ok(page),
             _ => Err(mismatch("metadata server")),
         }
     }
@@ -37,10 +41,7 @@ impl AdminClient {
         let mut all = BTreeMap::new();
         loop {
             let after = all.keys().next_back().copied();
-            let request = MetaRequest::Quotas { volume, after };
-            let MetaResponse::Quotas(page) = self.ask(&request, "the quotas of a volume").await? else {
-                return Err(mismatch("metadata server"));
-            };
+            let page = self.quota_page(volume, after).await?;
             if page.last().map(|(account, _)| *account) <= after {
                 return Ok(all);
             }

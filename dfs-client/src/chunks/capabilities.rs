@@ -41,7 +41,8 @@ impl Chunks {
 
     /// What a request must show, unless its node knows it. `None`: nothing.
     pub(super) async fn bundle_for(&self, request: &StorageRequest, ask: &Ask<'_>) -> Result<Option<Arc<Bundle>>> {
-        let Some(need) = Need::of(request).filter(|_| self.network.carries_capabilities() && self.session.is_of_user())
+        let Some(need) =
+            Need::of(request).filter(|_| self.network.carries_capabilities() && self.session.shows_capabilities())
         else {
             return Ok(None);
         };

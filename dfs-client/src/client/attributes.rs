@@ -22,6 +22,12 @@ const DRAINED_BYTES: usize = 1 << 20;
 impl Client {
     pub async fn attributes(&self, inode: InodeId) -> Result<Attributes> {
         let mount = self.mount();
+        if self.visitor.is_some() {
+            return match self.ask(NamespaceRead::GetAttributes { inode }).await? {
+                NamespaceAnswer::Attributes(attributes) => Ok(mount.view(attributes)),
+                _ => Err(mismatch()),
+            };
+        }
         let look = mount
             .open_file(inode)
             .map(|file| (file.inner.lock().watch_mut().begin_look(), Arc::clone(&file)));
@@ -35,7 +41,7 @@ impl Client {
     /// Attributes of an inode, if this mount knows them to be current without asking anybody.
     #[must_use]
     pub fn known_attributes(&self, inode: InodeId) -> Option<Attributes> {
-        match self.mount().session.known(&NamespaceRead::GetAttributes { inode })? {
+        match self.known(&NamespaceRead::GetAttributes { inode })? {
             Ok(NamespaceAnswer::Attributes(attributes)) => Some(self.mount().view(attributes)),
             _ => None,
         }

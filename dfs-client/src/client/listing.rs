@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::{DirectoryEntry, FileKind, ListedName, NamespaceAnswer, NamespaceRead, READS_MAX};
+use dfs_common::wire::visit::VisitRequest;
 use dfs_common::{ErrorCode, InodeId, Result};
 use dfs_lease::Page;
 use futures_util::future::try_join_all;
@@ -56,6 +57,12 @@ impl Client {
 
     /// Like [`Client::read_directory`] without attributes, which is several times faster.
     pub async fn read_names(&self, inode: InodeId, cookie: u64, limit: u32) -> Result<(Vec<ListedName>, bool)> {
+        if self.visitor.is_some() {
+            return match self.ask(NamespaceRead::ReadNames { inode, cookie, limit }).await? {
+                NamespaceAnswer::Names { names, end } => Ok((names, end)),
+                _ => Err(mismatch()),
+            };
+        }
         let session = &self.mount().session;
         session.read_names(inode, cookie, limit, self.mount().deadline()).await
     }
@@ -107,11 +114,15 @@ impl Client {
         let (session, deadline) = (&self.mount().session, self.mount().deadline());
         session.wait_reported(deadline).await?;
         let ask = |reads: &[NamespaceRead]| {
-            let request = MetaRequest::Read {
-                session: session.id(),
-                reads: reads.to_vec(),
-            };
+            let reads = reads.to_vec();
             async move {
+                if let Some(token) = self.visitor {
+                    return session.visit(token, VisitRequest::Read(reads), deadline).await;
+                }
+                let request = MetaRequest::Read {
+                    session: session.id(),
+                    reads,
+                };
                 match session
                     .ask_leader(&request, deadline, Duration::ZERO, &|| "a listing".to_owned())
                     .await?

@@ -39,7 +39,7 @@ impl Client {
     /// The answer to [`Client::lookup`], if this mount knows it without asking anybody.
     #[must_use]
     pub fn known_entry(&self, parent: InodeId, name: &ValidName) -> Option<Result<Attributes>> {
-        match self.mount().session.known(&lookup_of(parent, name))? {
+        match self.known(&lookup_of(parent, name))? {
             Ok(NamespaceAnswer::Attributes(attributes)) => Some(Ok(self.found(parent, name, attributes))),
             Ok(_) => None,
             Err(_) if may_list_snapshots(parent, name) => None,
@@ -169,7 +169,12 @@ impl Client {
     /// Like [`Client::lookup`] without attributes, which a busy directory would not let it cache.
     #[doc(hidden)]
     pub async fn child(&self, parent: InodeId, name: &ValidName) -> Result<InodeId> {
-        match self.mount().session.known_child(parent, name) {
+        match self
+            .mount()
+            .session
+            .known_child(parent, name)
+            .filter(|_| self.visitor.is_none())
+        {
             Some(inode) => Ok(inode),
             None => Ok(self.lookup(parent, name).await?.inode),
         }

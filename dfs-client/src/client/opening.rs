@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::namespace::{Attributes, Caller, NamespaceChange, NamespaceOp, NewKey, NewMode};
+use dfs_common::wire::visit::Purpose;
 use dfs_common::{FileHandleId, InodeId, Result, ValidName};
 use dfs_file::pending::CommitReason;
 use dfs_net::BoxFuture;
@@ -101,6 +102,9 @@ impl Client {
     /// that. After an error the caller must not get the file.
     pub async fn report_open(&self, caller: Caller, file: &Attributes) -> Result<()> {
         let mount = self.mount();
+        if self.visitor.is_some() && mount.session.records_opens(file.volume) {
+            return self.check_open(file.inode, Purpose::Read).await.map(drop);
+        }
         mount.session.report_open(caller.uid, file, mount.deadline()).await
     }
 

@@ -12,6 +12,7 @@ mod keep_alive;
 mod keys;
 mod life;
 mod reads;
+mod visits;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -163,6 +164,11 @@ impl Session {
     /// Whether the group checks the permissions of this mount.
     pub(crate) const fn is_of_user(&self) -> bool {
         self.own.is_user
+    }
+
+    /// Storage nodes demand none from a gateway, and a shared session could get none.
+    pub(crate) const fn shows_capabilities(&self) -> bool {
+        self.own.is_user && !self.own.is_shared
     }
 
     pub(crate) const fn has_token(&self) -> bool {

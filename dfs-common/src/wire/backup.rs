@@ -38,6 +38,23 @@ pub struct BackupRecord {
     pub covers: Coverage,
 }
 
+impl BackupRecord {
+    /// Records of the same backup that each fit into a command, and together cover what this one
+    /// does. There is at least one.
+    #[must_use]
+    pub fn into_pieces(mut self) -> Vec<Self> {
+        const COVERED_MAX: usize = 16_384;
+        let mut pieces = Vec::new();
+        while let Some(&first) = self.covers.keys().nth(COVERED_MAX) {
+            let rest = self.covers.split_off(&first);
+            pieces.push(self.clone());
+            self.covers = rest;
+        }
+        pieces.push(self);
+        pieces
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownBackups {
     /// Those that administrators have made. Each covers only the volume that was asked about.

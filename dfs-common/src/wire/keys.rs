@@ -23,9 +23,12 @@ use crate::time::Timestamp;
 use crate::token::TokenId;
 use crate::volume::VolumeId;
 
-/// Most files in one [`KeyServerRequest::Replace`], and in the answer to a
-/// [`KeyServerRequest::Scan`].
+/// Most files in one [`KeyServerRequest::Replace`]. Until the upgrade to protocol 37 is finalized,
+/// the answer to a [`KeyServerRequest::Scan`] has no more.
 pub const FILE_KEYS_MAX: usize = 128;
+
+/// Most volumes in one message. Until the upgrade to protocol 37 is finalized, no more have keys.
+pub const VOLUMES_TOGETHER: usize = 4_096;
 
 /// Most versions of one volume's KEK that exist at a time.
 pub const KEK_VERSIONS_MAX: usize = 2_048;
@@ -119,6 +122,11 @@ pub enum KeyRequest {
     /// Whose this ID token of the cluster's provider is, for hosts and administrators. From
     /// protocol 37 on.
     WebIdentity(super::members::Confidential),
+    /// Like `Status`, with at most `limit` volumes from `first` on. From protocol 37 on.
+    StatusFrom {
+        first: VolumeId,
+        limit: u32,
+    },
 }
 
 /// A change that an administrator asks the key service for.
@@ -154,6 +162,8 @@ pub enum KeyUpdate {
     NoteFounder(String),
     /// Revokes the certificates of administrator and host that a machine has got before this time.
     Dismiss(String, crate::Timestamp),
+    /// The claim of an ID token that has the name of its user. A new provider ends it.
+    SetUserClaim(String),
 }
 
 impl KeyUpdate {
@@ -223,6 +233,7 @@ pub struct KeyServerStatus {
     pub generations: BTreeSet<u64>,
     /// It has `files.key`, so the cluster had files before it had a key service.
     pub has_files_key: bool,
+    /// A message has at most [`VOLUMES_TOGETHER`].
     pub volumes: BTreeMap<VolumeId, VolumeKeyStatus>,
 }
 
@@ -324,6 +335,20 @@ pub enum KeyServerRequest {
     MetaKey(PublicKey),
     /// Revokes certificates of this issue, unless that is done. From protocol 37 on.
     Revoke(NodeName, crate::CertificateIssue),
+
+    // From protocol 37 on.
+    /// Like `Ranges`, for at most `limit` volumes from `first` on.
+    RangesFrom {
+        first: VolumeId,
+        limit: u32,
+    },
+    /// Some removed volumes that have keys, but no file any more, not even in the trash.
+    /// Refused until the upgrade is finalized.
+    EndedVolumes,
+    /// The key servers have dropped the keys of these ended volumes.
+    ForgetVolumes(Vec<VolumeId>),
+    /// The number of the person with this name.
+    Person(PrincipalName),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -349,6 +374,8 @@ pub enum KeyServerAnswer {
     Ranges(BTreeMap<VolumeId, KekRange>),
     Census(Census),
     MetaKey(Envelope),
+    EndedVolumes(Vec<VolumeId>),
+    Person(Option<UserId>),
 }
 
 /// What the metadata group knows about the versions of a volume's KEK. It outlasts the key servers,

@@ -245,6 +245,9 @@ pub enum MetaRequest {
     /// Hosts and administrators.
     Removals,
     Inline(SessionId, super::inline::InlineRequest),
+    List(super::listing::ListRequest),
+    /// Hosts and administrators.
+    Visit(Box<super::visit::Visit>),
 }
 
 /// Programs that a session runs from one file: since the start with this number, or until the end
@@ -376,6 +379,8 @@ pub enum MetaResponse {
     Uncut(crate::Uncut),
     Removals(Vec<super::removal::Removal>),
     Inline(super::inline::InlineAnswer),
+    List(super::listing::ListAnswer),
+    Imported(super::import::ImportOutcome),
 }
 
 impl MetaResponse {

@@ -116,6 +116,8 @@ pub enum Update {
     Finalize(super::upgrade::Finalize),
     /// Hosts and administrators.
     Removal(InodeId, super::removal::RemovalAction),
+    /// Administrators.
+    ImportUsers(Vec<super::import::ImportedUser>),
 }
 
 /// Asks for an allowance: by how much the files of one owner in a volume may grow before the

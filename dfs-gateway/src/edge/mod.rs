@@ -1,24 +1,29 @@
 //! Who calls, how often they may, and the sessions in which the gateway acts as them. The metadata
-//! group checks every request of such a session as that user's.
+//! group checks every request as that user's.
+//!
+//! All callers share one session, in which nothing is cached. A busy one gets a session of its own,
+//! with caches, for as long as there is room.
 
+mod credentials;
 mod limiter;
 pub(crate) mod pace;
 
 use std::collections::HashMap;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use dfs_client::disk_cache::DiskCache;
 use dfs_client::{Client, ClientOptions};
-use dfs_common::wire::gateway::{Credential, GatewayAnswer, GatewayRequest, Identity};
-use dfs_common::{Error, ErrorCode, Result, RetryClass, TokenId, UserId};
+use dfs_common::wire::gateway::{Credential, GatewayRequest, Identity};
+use dfs_common::{Error, ErrorCode, Result, TokenId, UserId};
 use dfs_metrics::Count;
-use lru::LruCache;
 use parking_lot::Mutex;
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
+pub(crate) use self::credentials::unix_seconds;
+use self::credentials::{Credentials, LOOKUP_TIME, Principal};
 use self::limiter::Limiter;
 
 /// Each has connections of its own, of which servers allow one host 1,024.
@@ -26,13 +31,8 @@ const SESSIONS_MAX: usize = 128;
 const SESSIONS_OF_ONE_MAX: usize = SESSIONS_MAX / 4;
 const IDLE: Duration = Duration::from_mins(1);
 const SWEEP_EVERY: Duration = Duration::from_secs(5);
-const KNOWN_MAX: NonZeroUsize = NonZeroUsize::new(4_096).unwrap();
-/// Only the text of an error depends on this: a revocation ends the session at once.
-const KNOWN_FOR: Duration = Duration::from_secs(30);
-const REFUSED_FOR: Duration = Duration::from_secs(1);
-/// Unknown credentials that are looked up at a time. Anybody can cause that.
-const LOOKUPS_MAX: usize = 8;
-const LOOKUP_TIME: Duration = Duration::from_secs(10);
+/// A user is busy with this many requests between two sweeps. They repay the opening of a session.
+const BUSY_REQUESTS: u32 = 32;
 /// A refusal is held back this long, so that a flood costs little processor time.
 const REFUSAL_DELAY: Duration = Duration::from_millis(100);
 /// KiB of bodies in memory, for all callers and for one. Fast transfers have a lane besides.
@@ -42,12 +42,22 @@ const LANES_PER_PROCESSOR: usize = 12;
 const TURNS_PER_PROCESSOR: usize = 4;
 const LANES_MAX: usize = 96;
 
-/// What the cluster says about a credential.
-#[derive(Clone)]
-pub(crate) struct Principal {
-    pub(crate) identity: Identity,
-    /// Of an S3 key.
-    pub(crate) secret: String,
+/// What a request is, as far as the choice of its session goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Work {
+    Usual,
+    /// Only a session of the caller's own can clone a file. The shared one copies its bytes.
+    Copy,
+}
+
+/// A user who has called lately.
+struct Account {
+    limiter: Arc<Limiter>,
+    /// For the bodies in the shared session.
+    room: Arc<Semaphore>,
+    /// Since the last sweep.
+    requests: u32,
+    used: Instant,
 }
 
 struct Slot {
@@ -74,13 +84,15 @@ pub struct Visitor {
     pub identity: Identity,
     /// Acts as that user.
     pub client: Client,
+    /// `client` is that of the shared session; see [`Client::for_visitor`].
+    pub(crate) is_sharing: bool,
     /// See [`Edge::host`].
     pub(crate) host: Client,
     rooms: [Arc<Semaphore>; 2],
     /// See [`pace`].
     pub(crate) lanes: Arc<Semaphore>,
     pub(crate) turns: Arc<Semaphore>,
-    is_finalized: OnceCell<()>,
+    is_finalized: Arc<OnceCell<()>>,
 }
 
 /// Memory for a body.
@@ -89,15 +101,25 @@ pub(crate) struct Room {
     _permits: Vec<OwnedSemaphorePermit>,
 }
 
+/// Whether the upgrade to protocol 37 is finalized, which brings the anonymous user.
+async fn is_finalized(host: &Client, known: &OnceCell<()>) -> Result<bool> {
+    let request = GatewayRequest::Identify(Credential::S3Key(Identity::anonymous().token));
+    let ask = || async { host.ask_as_gateway(request, LOOKUP_TIME).await.map(drop) };
+    match known.get_or_try_init(ask).await {
+        Err(error) if error.code == ErrorCode::NotFound => Ok(false),
+        known => known.map(|()| true),
+    }
+}
+
 impl Visitor {
-    /// Whether the cluster has grants. They came with the anonymous user.
+    /// Whether the cluster has grants.
     pub(crate) async fn has_grants(&self) -> Result<bool> {
-        let request = GatewayRequest::Identify(Credential::S3Key(Identity::anonymous().token));
-        let ask = || async { self.host.ask_as_gateway(request, LOOKUP_TIME).await.map(drop) };
-        match self.is_finalized.get_or_try_init(ask).await {
-            Err(error) if error.code == ErrorCode::NotFound => Ok(false),
-            known => known.map(|()| true),
-        }
+        is_finalized(&self.host, &self.is_finalized).await
+    }
+
+    /// Opens and reads files, once the caller is known to have the right.
+    pub(crate) const fn reader(&self) -> &Client {
+        if self.is_sharing { &self.host } else { &self.client }
     }
 
     pub(crate) async fn room(&self, bytes: u64) -> Result<Room> {
@@ -123,35 +145,32 @@ pub struct Edge {
     host: Client,
     options: Options,
     configure: Mutex<Vec<Configure>>,
-    known: Mutex<LruCache<Credential, (Instant, Result<Principal>)>>,
-    lookups: Semaphore,
-    limiters: Mutex<HashMap<UserId, (Arc<Limiter>, Instant)>>,
+    credentials: Credentials,
+    accounts: Mutex<HashMap<UserId, Account>>,
+    shared: OnceCell<Client>,
+    /// When the cluster was last found to have no shared sessions yet.
+    unshared_at: Mutex<Option<Instant>>,
+    is_finalized: Arc<OnceCell<()>>,
     sessions: Mutex<HashMap<TokenId, Slot>>,
     room: Arc<Semaphore>,
     turns: Arc<Semaphore>,
     lanes: Arc<Semaphore>,
 }
 
-fn has_expired(identity: &Identity) -> bool {
-    identity.until.is_some_and(|until| until.to_parts().0 <= unix_seconds())
-}
-
-pub(crate) fn unix_seconds() -> i64 {
-    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    now.as_secs().cast_signed()
-}
-
 impl Edge {
     /// `options` is called for every session, so that it can load a renewed certificate.
     pub async fn connect(options: impl Fn() -> Result<ClientOptions> + Send + Sync + 'static) -> Result<Arc<Self>> {
         let processors = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
+        let host = Client::connect(options()?).await?;
         let edge = Arc::new(Self {
-            host: Client::connect(options()?).await?,
+            host: host.clone(),
             options: Box::new(options),
             configure: Mutex::default(),
-            known: Mutex::new(LruCache::new(KNOWN_MAX)),
-            lookups: Semaphore::new(LOOKUPS_MAX),
-            limiters: Mutex::default(),
+            credentials: Credentials::new(host),
+            accounts: Mutex::default(),
+            shared: OnceCell::new(),
+            unshared_at: Mutex::default(),
+            is_finalized: Arc::default(),
             sessions: Mutex::default(),
             room: Arc::new(Semaphore::new(ROOM_KIB)),
             turns: Arc::new(Semaphore::new(processors * TURNS_PER_PROCESSOR)),
@@ -166,18 +185,19 @@ impl Edge {
         Ok(edge)
     }
 
-    /// Sessions that are opened from now on read through this cache.
+    /// The host's session, and those that are opened from now on, read through this cache.
     pub fn use_cache(&self, cache: Arc<DiskCache>) {
-        self.configure
-            .lock()
-            .push(Box::new(move |client| client.use_cache(Arc::clone(&cache))));
+        self.configure_all(Box::new(move |client| client.use_cache(Arc::clone(&cache))));
     }
 
     /// See [`Client::set_domains`].
     pub fn set_domains(&self, rack: Option<String>, site: Option<String>) {
-        self.configure
-            .lock()
-            .push(Box::new(move |client| client.set_domains(rack.clone(), site.clone())));
+        self.configure_all(Box::new(move |client| client.set_domains(rack.clone(), site.clone())));
+    }
+
+    fn configure_all(&self, configure: Configure) {
+        configure(&self.host);
+        self.configure.lock().push(configure);
     }
 
     /// The session of the host itself, which the group does not check.
@@ -186,7 +206,10 @@ impl Edge {
     }
 
     fn sweep(&self) {
-        self.limiters.lock().retain(|_, (_, used)| used.elapsed() < IDLE);
+        self.accounts.lock().retain(|_, account| {
+            account.requests = 0;
+            account.used.elapsed() < IDLE || Arc::strong_count(&account.room) > 1
+        });
         for (_, slot) in self
             .sessions
             .lock()
@@ -200,67 +223,30 @@ impl Edge {
     pub async fn close(&self) {
         let slots: Vec<_> = self.sessions.lock().drain().map(|(_, slot)| slot.close()).collect();
         futures_util::future::join_all(slots).await;
-        let _ = self.host.close().await;
+        for client in self.shared.get().into_iter().chain([&self.host]) {
+            let _ = client.close().await;
+        }
     }
 
-    /// Checks a bearer token.
+    /// Checks a bearer token: one of the cluster, or an ID token of its identity provider.
     pub async fn authenticate(&self, token: &str) -> Result<Identity> {
         Ok(self.identify(&Credential::Bearer(token.to_owned())).await?.identity)
     }
 
     pub(crate) async fn identify(&self, credential: &Credential) -> Result<Principal> {
-        let cached = || {
-            let (until, known) = self.known.lock().get(credential).cloned()?;
-            (Instant::now() < until && !known.as_ref().is_ok_and(|it| has_expired(&it.identity))).then_some(known)
-        };
-        if let Some(known) = cached() {
-            return known;
-        }
-        let earlier = self
-            .known
-            .lock()
-            .peek(credential)
-            .and_then(|(_, known)| known.clone().ok());
-        // A flood of unknown credentials must not delay those that have worked.
-        let _turn = match earlier {
-            Some(_) => None,
-            None => Some(
-                tokio::time::timeout(LOOKUP_TIME, self.lookups.acquire())
-                    .await
-                    .map_err(|_| ErrorCode::Overloaded)?,
-            ),
-        };
-        if let Some(known) = cached() {
-            return known;
-        }
-        let known = self.look_up(credential, earlier).await;
-        let lasts = match &known {
-            Ok(_) => KNOWN_FOR,
-            Err(error) if error.retry_class() == RetryClass::Fatal => REFUSED_FOR,
-            Err(_) => return known,
-        };
-        let mut all = self.known.lock();
-        all.put(credential.clone(), (Instant::now() + lasts, known.clone()));
-        if known.is_err() {
-            all.demote(credential);
-        }
-        known
+        self.credentials.identify(credential).await
     }
 
-    async fn look_up(&self, credential: &Credential, earlier: Option<Principal>) -> Result<Principal> {
-        let GatewayAnswer::Identity(identity) = self
-            .host
-            .ask_as_gateway(GatewayRequest::Identify(credential.clone()), LOOKUP_TIME)
-            .await?
-        else {
-            return Err(ErrorCode::BadMessage.into());
-        };
-        let secret = match (credential, earlier) {
-            (_, Some(earlier)) => earlier.secret,
-            (&Credential::S3Key(key), None) => self.host.s3_secret(key, LOOKUP_TIME).await?,
-            (Credential::Bearer(_), None) => String::new(),
-        };
-        Ok(Principal { identity, secret })
+    fn account<T>(&self, user: UserId, then: impl FnOnce(&mut Account) -> T) -> T {
+        let (mut all, now) = (self.accounts.lock(), Instant::now());
+        let account = all.entry(user).or_insert_with(|| Account {
+            limiter: Arc::new(Limiter::new()),
+            room: Arc::new(Semaphore::new(ROOM_OF_ONE_KIB)),
+            requests: 0,
+            used: now,
+        });
+        account.used = now;
+        then(account)
     }
 
     /// Counts one request against the user's rate, and waits for its turn.
@@ -268,14 +254,10 @@ impl Edge {
     /// # Errors
     /// After how many seconds the caller may try again.
     pub async fn admit(&self, identity: &Identity) -> Result<(), u64> {
-        let limiter = {
-            let mut all = self.limiters.lock();
-            let (limiter, used) = all
-                .entry(identity.id)
-                .or_insert_with(|| (Arc::new(Limiter::new()), Instant::now()));
-            *used = Instant::now();
-            Arc::clone(limiter)
-        };
+        let limiter = self.account(identity.id, |account| {
+            account.requests = account.requests.saturating_add(1);
+            Arc::clone(&account.limiter)
+        });
         Count::GatewayAnonymous.add(identity.is_anonymous().into());
         if limiter.wait(&self.host, identity.id).await {
             return Ok(());
@@ -285,7 +267,58 @@ impl Edge {
         Err(1)
     }
 
-    /// The session of a caller whose proof has been checked. `Overloaded`: all sessions are in use.
+    /// A caller whose proof has been checked, in the session that suits the request.
+    pub(crate) async fn caller(&self, identity: &Identity, work: Work) -> Result<Arc<Visitor>> {
+        let (has_slot, has_room) = {
+            let mut all = self.sessions.lock();
+            if let Some(slot) = all.get_mut(&identity.token)
+                && let Some(visitor) = slot.visitor.get()
+            {
+                slot.used = Instant::now();
+                return Ok(Arc::clone(visitor));
+            }
+            let own = all.values().filter(|slot| slot.user == identity.id).count();
+            (
+                all.contains_key(&identity.token),
+                all.len() < SESSIONS_MAX && own < SESSIONS_OF_ONE_MAX,
+            )
+        };
+        // Busy users take no session from each other: that would open one for each request.
+        let (is_busy, room) = self.account(identity.id, |it| (it.requests >= BUSY_REQUESTS, Arc::clone(&it.room)));
+        if (identity.is_anonymous() || work == Work::Copy || (is_busy && has_room && !has_slot))
+            && let Ok(own) = self.visitor(identity).await
+        {
+            return Ok(own);
+        }
+        match self.shared_session().await? {
+            Some(shared) => Ok(self.new_visitor(identity, shared.for_visitor(identity.token), Some(room))),
+            None => self.visitor(identity).await,
+        }
+    }
+
+    /// `None` until the upgrade to protocol 37 is finalized.
+    async fn shared_session(&self) -> Result<Option<&Client>> {
+        if self.shared.get().is_none() {
+            if self.unshared_at.lock().is_some_and(|at| at.elapsed() < SWEEP_EVERY) {
+                return Ok(None);
+            }
+            if !is_finalized(&self.host, &self.is_finalized).await? {
+                *self.unshared_at.lock() = Some(Instant::now());
+                return Ok(None);
+            }
+        }
+        let connect = || {
+            Box::pin(async {
+                let mut options = (self.options)()?;
+                options.label = format!("{} for all callers", options.label);
+                Client::connect_for_visitors(options).await
+            })
+        };
+        self.shared.get_or_try_init(connect).await.map(Some)
+    }
+
+    /// A caller whose proof has been checked, in a session of its own. `Overloaded`: all sessions
+    /// are in use.
     pub async fn visitor(&self, identity: &Identity) -> Result<Arc<Visitor>> {
         let cell = self.slot(identity.id, identity.token)?;
         let connect = || {
@@ -294,19 +327,27 @@ impl Edge {
                 options.label = format!("{} for {}", options.label, identity.name);
                 let client = Client::connect_as(options, identity.token).await?;
                 self.configure.lock().iter().for_each(|configure| configure(&client));
-                let rooms = [Arc::new(Semaphore::new(ROOM_OF_ONE_KIB)), Arc::clone(&self.room)];
-                Ok::<_, Error>(Arc::new(Visitor {
-                    identity: identity.clone(),
-                    client,
-                    host: self.host.clone(),
-                    rooms,
-                    turns: Arc::clone(&self.turns),
-                    lanes: Arc::clone(&self.lanes),
-                    is_finalized: OnceCell::new(),
-                }))
+                Ok::<_, Error>(self.new_visitor(identity, client, None))
             })
         };
         cell.get_or_try_init(connect).await.cloned()
+    }
+
+    /// `shared_room` is that of the user's account, if the client is of the shared session.
+    fn new_visitor(&self, identity: &Identity, client: Client, shared_room: Option<Arc<Semaphore>>) -> Arc<Visitor> {
+        Arc::new(Visitor {
+            identity: identity.clone(),
+            client,
+            is_sharing: shared_room.is_some(),
+            host: self.host.clone(),
+            rooms: [
+                shared_room.unwrap_or_else(|| Arc::new(Semaphore::new(ROOM_OF_ONE_KIB))),
+                Arc::clone(&self.room),
+            ],
+            turns: Arc::clone(&self.turns),
+            lanes: Arc::clone(&self.lanes),
+            is_finalized: Arc::clone(&self.is_finalized),
+        })
     }
 
     fn slot(&self, user: UserId, token: TokenId) -> Result<Arc<OnceCell<Arc<Visitor>>>> {

@@ -11,7 +11,7 @@ use super::head::Head;
 use super::operations::{Operation, Payload};
 use super::signature::{self, Caller, Scheme, v2};
 use super::{form, payload, xml};
-use crate::edge::Edge;
+use crate::edge::{Edge, Work};
 use crate::s3::access::Admission;
 use crate::{body, s3, sts};
 
@@ -112,7 +112,9 @@ impl Pipeline<'_> {
         }
         let body = payload::decode(&mut head, body, caller.chunk_signer)?;
         let memory = payload::memory(&head, operation.payload)?;
-        let admission = Box::pin(Admission::acquire(self.edge, &caller.identity, caller.limits, memory)).await?;
+        let work = head.header("x-amz-copy-source").map_or(Work::Usual, |_| Work::Copy);
+        let admission = Admission::acquire(self.edge, &caller.identity, caller.limits, (work, memory));
+        let admission = Box::pin(admission).await?;
         head.extensions.insert(admission);
         let body = payload::receive(&mut head, body, operation.payload).await?;
         if matches!(operation.name, "GetObject" | "HeadObject") {

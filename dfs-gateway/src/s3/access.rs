@@ -8,7 +8,7 @@ use hyper::HeaderMap;
 use s3s::{S3Request, S3Result, s3_error};
 
 use super::error::{OrS3, slow_down};
-use crate::edge::{Edge, Room, Visitor};
+use crate::edge::{Edge, Room, Visitor, Work};
 use crate::sts::Limits;
 
 /// An admitted request has this among its extensions.
@@ -26,10 +26,10 @@ impl Admission {
         edge: &Edge,
         identity: &Identity,
         limits: Option<Arc<Limits>>,
-        memory: u64,
+        (work, memory): (Work, u64),
     ) -> S3Result<Self> {
         edge.admit(identity).await.map_err(slow_down)?;
-        let visitor = match edge.visitor(identity).await {
+        let visitor = match edge.caller(identity, work).await {
             // A cluster has no anonymous user before its upgrade is finalized.
             Err(error) if identity.is_anonymous() && error.retry_class() == RetryClass::Fatal => {
                 return Err(s3_error!(AccessDenied, "A signature or a bearer token is required"));

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use dfs_client::OpenMode;
@@ -9,8 +10,10 @@ use dfs_client::staged::Staged;
 use dfs_common::inline::SealedBlock;
 use dfs_common::units::MAX_IO_SIZE_BYTES;
 use dfs_common::wire::namespace::{Attributes, Caller};
+use dfs_common::wire::visit::Purpose;
 use dfs_common::{ErrorCode, FileHandleId, InodeId, Result};
 use futures_util::stream;
+use parking_lot::Mutex;
 use s3s::dto::StreamingBlob;
 use tokio::sync::{mpsc, oneshot};
 
@@ -25,6 +28,9 @@ const SMALL_BYTES: usize = 64 << 10;
 /// unused.
 const FAST: u32 = 16 << 20;
 
+/// A revocation must end a download within a second.
+const CHECK_EVERY: Duration = Duration::from_millis(500);
+
 enum Backing {
     Handle(FileHandleId),
     /// The whole content of an inline file.
@@ -35,6 +41,8 @@ enum Backing {
 pub(super) struct Source {
     visitor: Arc<Visitor>,
     backing: Backing,
+    /// When the caller was last known to be enabled, and its credential to be valid.
+    checked: Mutex<Instant>,
     pub(super) attributes: Attributes,
     /// Decrypts what is read.
     pub(super) cipher: Option<Cipher>,
@@ -43,7 +51,7 @@ pub(super) struct Source {
 impl Drop for Source {
     fn drop(&mut self) {
         if let Some(handle) = self.handle() {
-            let _ = self.visitor.client.release(handle);
+            let _ = self.visitor.reader().release(handle);
         }
     }
 }
@@ -54,6 +62,11 @@ impl Source {
             read: true,
             ..OpenMode::default()
         };
+        if visitor.is_sharing {
+            visitor.client.check_open(inode, Purpose::Read).await?;
+            let (attributes, handle, _) = visitor.reader().open(inode, mode).await?;
+            return Ok(Self::new(visitor, attributes, Backing::Handle(handle)));
+        }
         let (attributes, handle, _) = visitor.client.open(inode, mode).await?;
         Self::audited(visitor, attributes, Backing::Handle(handle)).await
     }
@@ -72,13 +85,31 @@ impl Source {
         Box::pin(Self::open(visitor, found.inode)).await
     }
 
-    async fn audited(visitor: &Arc<Visitor>, attributes: Attributes, backing: Backing) -> Result<Self> {
-        let source = Self {
+    fn new(visitor: &Arc<Visitor>, attributes: Attributes, backing: Backing) -> Self {
+        Self {
             visitor: Arc::clone(visitor),
             backing,
+            checked: Mutex::new(Instant::now()),
             attributes,
             cipher: None,
-        };
+        }
+    }
+
+    /// The host's session reads for callers of the shared one, and does not end with their rights.
+    async fn check_caller(&self) -> Result<()> {
+        if !self.visitor.is_sharing || self.checked.lock().elapsed() < CHECK_EVERY {
+            return Ok(());
+        }
+        *self.checked.lock() = Instant::now();
+        // Like an open file, a download outlives its name and its permission bits.
+        match self.visitor.client.attributes(self.attributes.inode).await {
+            Err(error) if error.code == ErrorCode::Unauthorized => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    async fn audited(visitor: &Arc<Visitor>, attributes: Attributes, backing: Backing) -> Result<Self> {
+        let source = Self::new(visitor, attributes, backing);
         let caller = Caller {
             uid: visitor.identity.uid,
             ..CALLER
@@ -109,15 +140,16 @@ impl Source {
                 return Ok(content.slice(end.min(range.start as usize)..end));
             }
         };
+        self.check_caller().await?;
         let piece = if pace.has_lane() {
-            self.visitor.client.resume_read_ahead(handle);
+            self.visitor.reader().resume_read_ahead(handle);
             MAX_IO_SIZE_BYTES as u64
         } else {
-            self.visitor.client.stop_read_ahead(handle);
+            self.visitor.reader().stop_read_ahead(handle);
             SMALL_BYTES as u64
         };
         let size = (piece - range.start % piece).min(range.end - range.start);
-        let read = self.visitor.client.read(handle, range.start, size as u32);
+        let read = self.visitor.reader().read(handle, range.start, size as u32);
         let is_short = range.start == 0 && size == range.end;
         if pace.has_lane() || is_short {
             read.await
@@ -194,7 +226,7 @@ impl Source {
             while let Err(_lane) = pace.wait(&mut sent).await {
                 range.start -= std::mem::take(&mut read).len() as u64;
                 if let Some(handle) = self.handle() {
-                    self.visitor.client.stop_read_ahead(handle);
+                    self.visitor.reader().stop_read_ahead(handle);
                 }
             }
             pace.moved(length);

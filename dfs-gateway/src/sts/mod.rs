@@ -27,7 +27,7 @@ use crate::iam::ACCOUNT;
 use crate::s3::error::{OrS3, public_message, slow_down};
 
 /// ID tokens that the key service checks for this process at a time. Anybody can cause that.
-static CHECKS: Semaphore = Semaphore::const_new(8);
+static CHECKS: Semaphore = Semaphore::const_new(64);
 const CHECK_TIME: Duration = Duration::from_secs(10);
 /// A refusal is held back this long, so that a flood costs little processor time.
 const REFUSAL_DELAY: Duration = Duration::from_millis(100);

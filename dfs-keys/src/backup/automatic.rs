@@ -63,7 +63,7 @@ impl KeyService {
         self.backups.automatic.send_modify(|AutomaticState { written, fault }| {
             let before = std::mem::replace(fault, outcome.as_ref().err().map(|error| error.detail.clone()));
             match outcome {
-                Ok(header) => *written = header.or(written.take()),
+                Ok(header) => *written = header.map(Arc::new).or(written.take()),
                 Err(error) if before != *fault => warn!("the automatic backup is not written: {}", error.detail),
                 Err(_) => {}
             }
@@ -78,13 +78,15 @@ impl KeyService {
             return Ok(None);
         }
         let (header, bytes) = self.make_backup(vault, plan.lock.clone()).await?;
-        let turn = self.backups.turn_at(&path);
+        let (turn, vault) = (self.backups.turn_at(&path), vault.clone());
         let write = move || {
             let _turn = turn.lock();
             // Not its parents: one of them may be a mount point that is missing.
             let _ = fs::create_dir(&directory);
             match Backup::read(&path).map(|old| old.header) {
-                Ok(old) if old.has_more_than(&header) => return Err(KeyError::BetterBackup(path)),
+                Ok(old) if old.has_more_than(&header, |id| vault.has_ended(id)) => {
+                    return Err(KeyError::BetterBackup(path));
+                }
                 Ok(old) if old.lock.root.is_some() && header.lock.root.is_none() => return Err(LOSES_ROOT_KEY),
                 _ => {}
             }
@@ -126,13 +128,19 @@ impl KeyService {
                 let record = BackupRecord {
                     place: format!("keys:{}", old.directory),
                     at: self.now(),
-                    covers: self.backups.written(vault).map(|it| it.covers).unwrap_or_default(),
+                    covers: self
+                        .backups
+                        .written(vault)
+                        .map(|it| it.covers.clone())
+                        .unwrap_or_default(),
                 };
-                Change::Backup(record.place.clone(), Some(record))
+                // One command has room for the first piece. A rotation of the rest waits for a backup.
+                Change::of_backup(record).take(1)
             });
             let resumed = directory.map(|directory| Change::Backup(format!("keys:{directory}"), None));
             let changes = left
                 .into_iter()
+                .flatten()
                 .chain(resumed)
                 .chain([Change::BackupPlan(plan.clone())]);
             Ok((changes.collect(), KeyResponse::Done))

@@ -57,22 +57,33 @@ pub struct Header {
     /// Versions that files need, and that the key servers lacked already.
     pub lost: BTreeMap<VolumeId, BTreeSet<KekVersion>>,
     pub lock: BackupLock,
+    /// Removed volumes whose keys were dropped before this backup. It never falls, so it shows
+    /// which of two backups is the later. Unless it is 0, it follows the seal in the file.
+    #[serde(skip)]
+    pub ended_volumes: u64,
 }
 
 impl Header {
-    /// Whether this backup has keys that `new` lacks, or is of another cluster.
+    /// Whether this backup has keys that `new` lacks, or is of another cluster. Those of volumes
+    /// that `are_removed` do not count.
     #[must_use]
-    pub fn has_more_than(&self, new: &Self) -> bool {
+    pub fn has_more_than(&self, new: &Self, are_removed: impl Fn(VolumeId) -> bool) -> bool {
         let is_lost = |id, version| {
             let lost = new.lost.get(id);
             lost.is_some_and(|lost| lost.first() <= Some(version) && Some(version) <= lost.last())
         };
-        let lacks = |(id, version)| new.covers.get(id) < Some(version) || is_lost(id, version);
+        let lacks = |(id, version)| match new.covers.get(id) {
+            Some(last) => last < version || is_lost(id, version),
+            None => !are_removed(*id),
+        };
         self.cluster != new.cluster || self.covers.iter().any(lacks)
     }
 
     fn encoded(&self) -> Result<Vec<u8>> {
-        codec::encode_within::<BODY_MAX_BYTES, _>(self)
+        match self.ended_volumes {
+            0 => codec::encode_within::<BODY_MAX_BYTES, _>(self),
+            ended => codec::encode_within::<BODY_MAX_BYTES, _>(&(self, ended)),
+        }
     }
 }
 
@@ -127,11 +138,18 @@ impl Backup {
     pub(super) fn seal(header: Header, contents: &Contents) -> Result<Vec<u8>> {
         let plain = Zeroizing::new(codec::encode_within::<BODY_MAX_BYTES, _>(contents)?);
         let sealed = envelope::seal(header.lock.to, &header.encoded()?, &plain)?;
-        frame(MAGIC, &Self { header, sealed })
+        match header.ended_volumes {
+            0 => frame(MAGIC, &Self { header, sealed }),
+            ended => frame(MAGIC, &(Self { header, sealed }, ended)),
+        }
     }
 
     pub fn parse(bytes: &[u8]) -> Result<Self> {
-        unframe(MAGIC, bytes)
+        let Ok((mut backup, ended)) = unframe::<(Self, u64)>(MAGIC, bytes) else {
+            return unframe(MAGIC, bytes);
+        };
+        backup.header.ended_volumes = ended;
+        Ok(backup)
     }
 
     pub fn read(path: &Path) -> Result<Self> {
@@ -180,6 +198,7 @@ mod tests {
                 salt: None,
                 root: None,
             },
+            ended_volumes: 0,
         };
         let mut contents = Contents {
             meta: Addresses::new(),
@@ -206,7 +225,14 @@ mod tests {
 
         // Many users or volumes make it longer than a message.
         contents.vault = vec![Change::ProviderOptions(vec![7; 100 << 10]); 20];
-        let large = Backup::parse(&Backup::seal(header, &contents).unwrap()).unwrap();
+        let header = Header {
+            ended_volumes: 9,
+            ..header
+        };
+        let mut large = Backup::parse(&Backup::seal(header.clone(), &contents).unwrap()).unwrap();
+        assert_eq!(large.header, header);
         assert_eq!(large.open(&key).unwrap().vault, contents.vault);
+        large.header.ended_volumes += 1;
+        assert!(large.open(&key).is_err());
     }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::backup::BackupState;
+use dfs_common::wire::keys::VOLUMES_TOGETHER;
 use dfs_common::wire::meta::UpdateId;
 use dfs_common::{KekVersion, Result, VolumeId};
 use parking_lot::Mutex;
@@ -21,7 +22,7 @@ const AUTOMATIC_WAIT: Duration = Duration::from_secs(1);
 /// This server's automatic backup.
 #[derive(Clone, Debug, Default)]
 pub(super) struct AutomaticState {
-    pub(super) written: Option<Header>,
+    pub(super) written: Option<Arc<Header>>,
     pub(super) fault: Option<String>,
 }
 
@@ -51,7 +52,7 @@ impl Backups {
         Arc::clone(turns.entry(file.to_owned()).or_default())
     }
 
-    pub(super) fn written(&self, vault: &Vault) -> Option<Header> {
+    pub(super) fn written(&self, vault: &Vault) -> Option<Arc<Header>> {
         vault
             .backup_plan
             .as_ref()
@@ -92,7 +93,7 @@ impl Backups {
     /// If there are backups, and none has this version.
     pub(crate) async fn require(&self, vault: &Vault, id: VolumeId, version: KekVersion) -> Result<(), KeyError> {
         self.await_automatic(vault, id, version).await;
-        match (&vault.backup_plan, vault.backups.len()) {
+        match (&vault.backup_plan, vault.backups.size()) {
             (None, 0) => Ok(()),
             _ if self.covers(vault, id, version) => Ok(()),
             (Some(_), _) if self.automatic.borrow().fault.is_none() => Err(KeyError::AwaitsBackup),
@@ -107,14 +108,12 @@ impl Backups {
         let fault = self.automatic.borrow().fault.clone().filter(|_| is_automatic);
         // A working automatic backup lags only by the time that it takes to write it.
         let may_lag = if is_automatic { fault.is_some() } else { last.is_some() };
-        let uncovered = vault
-            .coverage()
-            .into_iter()
-            .filter(|&(id, version)| may_lag && !self.covers(vault, id, version));
+        let volumes = vault.volumes.iter().take_while(|_| may_lag);
+        let uncovered = volumes.filter(|(id, volume)| !self.covers(vault, **id, volume.current()));
         BackupState {
             last,
             is_automatic,
-            uncovered: uncovered.map(|(id, _)| id).collect(),
+            uncovered: uncovered.map(|(&id, _)| id).take(VOLUMES_TOGETHER).collect(),
             fault,
         }
     }

@@ -1,12 +1,13 @@
 //! A restore leaves the opened backup among the credentials of each new server. The first leader
 //! commits it under a new master key, and each server erases its copy once it has wrapped that.
 
+use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read};
 use std::path::Path;
 
-use dfs_common::Result;
 use dfs_common::wire::backup::BackupRecord;
 use dfs_common::wire::keys::Master;
+use dfs_common::{Result, codec};
 use dfs_crypto::MasterKey;
 use tracing::info;
 use zeroize::Zeroizing;
@@ -20,8 +21,8 @@ use crate::vault::Change;
 const SEED: &str = "restored.keys";
 const MAGIC: &[u8] = b"dfs restored keys ";
 
-/// Changes in one command. The largest has about 150 KiB.
-const TOGETHER: usize = 4;
+/// A command takes changes until it has this many bytes. The largest has about 150 KiB.
+const TOGETHER_BYTES: usize = 256 << 10;
 
 impl Contents {
     /// Writes the seed into the credentials of a new key server. `place` is where the backup is,
@@ -36,13 +37,12 @@ impl Contents {
                 _ => {}
             }
         }
-        changes.extend(place.map(|place| {
-            let record = BackupRecord {
+        changes.extend(place.into_iter().flat_map(|place| {
+            Change::of_backup(BackupRecord {
                 place: place.to_owned(),
                 at: header.at,
                 covers: header.covers.clone(),
-            };
-            Change::Backup(place.to_owned(), Some(record))
+            })
         }));
         let bytes = Zeroizing::new(frame(MAGIC, &(header.master, &self.master_key, changes))?);
         let path = credentials.join(SEED);
@@ -71,17 +71,27 @@ impl KeyService {
         zeroize::Zeroize::zeroize(&mut key);
         let old = old.ok_or(KeyError::OtherMaster)?;
         let (master, key) = self.next_master(Some(before), before.custodians).await?;
-        for changes in changes.chunks(TOGETHER) {
+        let mut changes = changes.into_iter().peekable();
+        while changes.peek().is_some() {
+            let (mut some, mut bytes) = (Vec::new(), 0);
+            while let Some(change) = changes.next_if(|_| bytes < TOGETHER_BYTES) {
+                bytes += codec::encode(&change)?.len();
+                some.push(change);
+            }
             let vault = self.current().await?;
-            if vault.master.is_some() || !self.propose(&vault.command(Change::Several(changes.to_vec()))).await? {
+            if vault.master.is_some() || !self.propose(&vault.command(Change::Several(some))).await? {
                 return Err(KeyError::Changed.into());
             }
         }
-        let vault = self.current().await?;
-        if vault.master.is_some() || !self.propose(&vault.rekey(Some(&old), (master, &key), None)?).await? {
-            return Err(KeyError::Changed.into());
-        }
-        info!(volumes = vault.volumes.len(), "the keys are restored from a backup");
+        self.switch_master(|vault| match vault.master {
+            Some(_) => Err(KeyError::Changed.into()),
+            None => vault.rekey(Some(&old), (master, &key), &BTreeMap::new()),
+        })
+        .await?;
+        info!(
+            volumes = self.known().volumes.size(),
+            "the keys are restored from a backup"
+        );
         Ok(true)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use dfs_common::wire::backup::{BackupLock, BackupRecord, KnownBackups};
+use dfs_common::wire::backup::{BackupLock, BackupRecord, Coverage, KnownBackups};
 use dfs_common::wire::keys::{KeyEvent, KeyResponse};
 use dfs_common::wire::meta::UpdateId;
 use dfs_common::{KekVersion, Result, VolumeId};
@@ -25,16 +25,17 @@ const PLACE_MAX_BYTES: usize = 1_024;
 impl KeyService {
     pub(super) async fn make_backup(&self, vault: &Vault, lock: BackupLock) -> Result<(Header, Vec<u8>)> {
         let (master, key) = vault.master.zip(self.master_of(vault)).ok_or(KeyError::NoMaster)?;
-        let header = Header {
+        let mut header = Header {
             cluster: self.cluster,
             at: self.now(),
             master,
-            covers: vault.coverage(),
+            covers: Coverage::new(),
             lost: vault.lost.clone(),
             lock,
+            ended_volumes: vault.ended_count(),
         };
         let (meta, key_servers) = self.reporter.addresses();
-        let contents = Contents {
+        let mut contents = Contents {
             meta,
             key_servers,
             revoked: self.reporter.revoked().unwrap_or_default(),
@@ -42,9 +43,13 @@ impl KeyService {
             authority: self.authority.certificate_pem().to_owned(),
             authority_key: self.authority.expose_key().to_string(),
             master_key: *key.expose(),
-            vault: vault.as_changes().collect(),
+            vault: Vec::new(),
         };
-        let seal = move || Ok((header.clone(), Backup::seal(header, &contents)?));
+        let vault = vault.clone();
+        let seal = move || {
+            (header.covers, contents.vault) = (vault.coverage(), vault.as_changes().collect());
+            Ok((header.clone(), Backup::seal(header, &contents)?))
+        };
         dfs_tasks::spawn_blocking(seal)
             .await
             .map_err(|_| KeyError::Unexpected)?
@@ -76,10 +81,16 @@ impl KeyService {
 
     pub(crate) async fn known_backups(&self, volume: VolumeId) -> Result<KeyResponse> {
         let vault = self.current().await?;
-        let mut files: Vec<_> = vault.backups.values().cloned().collect();
-        for record in &mut files {
-            record.covers.retain(|&id, _| id == volume);
-        }
+        let of_volume = |record: &BackupRecord| BackupRecord {
+            place: record.place.clone(),
+            at: record.at,
+            covers: record
+                .covers
+                .range(volume..=volume)
+                .map(|(&id, &last)| (id, last))
+                .collect(),
+        };
+        let files = vault.backups.values().map(of_volume).collect();
         let automatic = vault.backup_plan.as_ref().map(|plan| plan.directory.clone());
         Ok(KeyResponse::Backups(KnownBackups { files, automatic }))
     }
@@ -88,11 +99,18 @@ impl KeyService {
         if record.place.len() > PLACE_MAX_BYTES {
             return Err(KeyError::BadBackup("the path of a backup may have 1,024 bytes").into());
         }
+        // The record of a backup of many volumes comes in pieces.
+        let vault = self.current().await?;
+        if vault.is_finalized && vault.backups.get(&record.place).is_some_and(|it| it.at == record.at) {
+            return self
+                .apply_once(by.1, vec![Change::Covered(record.place, record.covers)])
+                .await;
+        }
         self.metadata
             .record(by, KeyEvent::Backup(format!("stored at {}", record.place)))
             .await?;
         let note = |vault: &Vault| {
-            if vault.backups.len() >= PLACES_MAX && !vault.backups.contains_key(&record.place) {
+            if vault.backups.size() >= PLACES_MAX && !vault.backups.contains_key(&record.place) {
                 return Err(
                     KeyError::BadBackup("1,024 backups are known; remove some: dfs keys backup --forget").into(),
                 );

@@ -12,11 +12,11 @@ use dfs_namespace::state::Paths;
 use tracing::warn;
 
 use super::access::authorize::authorize;
-use super::access::{certificates, keys, standby, tokens, users};
+use super::access::{certificates, keys, listing, standby, tokens, users};
 use super::ask::Ask;
 use super::audit::trail;
 use super::cluster::{chains, health, status};
-use super::files::{conflicts, events, inline, namespace, sessions, snapshots, trash, volumes};
+use super::files::{conflicts, events, inline, namespace, sessions, snapshots, trash, visits, volumes};
 use super::grants::{existing, held_changes, holds};
 use super::shared::{Shared, not_leader};
 use super::updates;
@@ -112,6 +112,7 @@ fn redirect(shared: &Shared) -> MetaResponse {
 }
 
 /// Answers what only the leader may answer. Each kind of request has a function of its own.
+#[expect(clippy::too_many_lines, reason = "one arm for each request")]
 async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: Duration) -> Result<MetaResponse> {
     standby::check(shared, peer, &request)?;
     let paths_if = |wanted| if wanted { Paths::Searched } else { Paths::Omitted };
@@ -182,6 +183,8 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
         MetaRequest::Upgrade(request) => super::cluster::upgrade::answer(shared, peer, request).await,
         MetaRequest::Removals => volumes::removals(shared).await,
         MetaRequest::Inline(session, request) => inline::answer(shared, (peer, session), request, time).await,
+        MetaRequest::List(request) => listing::answer(shared, peer, request).await,
+        MetaRequest::Visit(visit) => visits::answer(shared, *visit, time).await,
         MetaRequest::Feeds => events::feeds(shared).await,
         MetaRequest::Transaction(request) => super::files::transactions::answer(shared, request, time).await,
         MetaRequest::Gateway(request) => super::access::gateways::answer(shared, request).await,

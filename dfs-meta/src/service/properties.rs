@@ -7,11 +7,13 @@ use dfs_common::wire::health::HealthRequest;
 use dfs_common::wire::inline::InlineRequest;
 use dfs_common::wire::keys::KeyServerRequest;
 use dfs_common::wire::lease::LeasedRequest;
+use dfs_common::wire::listing::ListRequest;
 use dfs_common::wire::meta::{MetaRequest, Update};
 use dfs_common::wire::namespace::NamespaceOp;
 use dfs_common::wire::observe::Question;
 use dfs_common::wire::transaction::{Claim, TransactionRequest};
 use dfs_common::wire::upgrade::UpgradeRequest;
+use dfs_common::wire::visit::{Visit, VisitRequest};
 use dfs_common::{Hold, SessionId, StorageId};
 use dfs_consensus::ByzantineConsensus;
 use dfs_metrics::MetadataRequest;
@@ -145,6 +147,10 @@ pub(crate) fn properties(request: &MetaRequest) -> Properties {
         R::Report { session, .. } => of(*session, REPORT).untimed().background(),
         R::Lost { .. } => from(Mounts, REPORT).untimed().background(),
         R::Tokens | R::TokenKeys => from(Senders::Users, "use tokens"),
+        R::List(ListRequest::Tokens(_)) => from(Senders::Users, "use tokens").short(0).pages(1),
+        R::List(ListRequest::Volumes(_)) => from(Hosts, STATUS).short(0).pages(1),
+        R::List(_) => ADMINISTER.short(0).pages(1),
+        R::Visit(it) => of_visit(it),
         R::Routing { .. } => from(Senders::MountsAndNodes, "read the routing table").waiting(),
         R::KeyServers | R::MovedServers => from(Senders::Members, "find the servers"),
 
@@ -184,6 +190,18 @@ pub(crate) fn properties(request: &MetaRequest) -> Properties {
     }
 }
 
+fn of_visit(visit: &Visit) -> Properties {
+    let gateway = Properties {
+        session: Some(visit.session),
+        ..GATEWAY.timed(MetadataRequest::Read).short(0)
+    };
+    match &visit.request {
+        VisitRequest::Change(_) => gateway.timed(MetadataRequest::Change).short(1),
+        VisitRequest::Read(reads) => gateway.pages(reads.iter().filter(|it| it.is_long()).count()),
+        VisitRequest::Lookup { .. } | VisitRequest::Open(..) => gateway,
+    }
+}
+
 const fn of_update(update: &Update) -> Properties {
     match update {
         Update::OpenSession { token: None, .. } => {
@@ -200,6 +218,7 @@ const fn of_update(update: &Update) -> Properties {
         Update::EmptyTrash(_) => from(Senders::Hosts, "empty the trash"),
         Update::Removal(..) => from(Senders::Hosts, "have the cluster remove a tree"),
         Update::RecordKeyEvent { .. } => KEYS,
+        Update::ImportUsers(_) => ADMINISTER.untimed(),
         _ => ADMINISTER,
     }
 }

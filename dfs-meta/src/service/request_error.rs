@@ -58,6 +58,8 @@ pub(super) enum RequestError<'a> {
     InUse,
     #[error("the metadata keeps small files only after: dfs upgrade finalize")]
     EarlyInline,
+    #[error("this works only after: dfs upgrade finalize")]
+    NoIndexes,
     #[error("the disk of meta-{0} is nearly full, so nothing new is made; make room there, or remove files")]
     DiskFull(dfs_common::MetaId),
     #[error("session {0} holds it and has not given it up yet")]
@@ -98,7 +100,7 @@ pub(super) enum RequestError<'a> {
 }
 
 dfs_common::error_code!(RequestError<'_> {
-    EarlyInline => BadMessage,
+    EarlyInline | NoIndexes => BadMessage,
     ForHosts | ForOthers | OtherChain | Revoked => Unauthorized,
     NotPredecessor => StaleEpoch,
     Ended => SessionExpired,

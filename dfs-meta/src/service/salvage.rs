@@ -52,7 +52,10 @@ impl StateMachine for OfflineState {
                 CommandKind::Once { command, .. } | CommandKind::By { command, .. } => command,
                 kind => kind,
             };
-            if matches!(kind, CommandKind::CheckedChange(_) | CommandKind::HeldChanges(_)) {
+            if matches!(
+                kind,
+                CommandKind::CheckedChange(_) | CommandKind::VisitorChange(..) | CommandKind::HeldChanges(_)
+            ) {
                 *self.last_change.lock() = Some(command.time);
             }
         }

@@ -152,6 +152,14 @@ impl Shared {
         Ok(())
     }
 
+    /// The same for requests that need the indexes, which finalizing the upgrade builds.
+    pub(super) fn check_indexes(&self) -> Result<()> {
+        if !self.state.has_indexes()? {
+            return Err(RequestError::NoIndexes.into());
+        }
+        Ok(())
+    }
+
     /// Refuses a request that takes room while the disk is nearly full. It must happen before the
     /// proposal: a committed command cannot be refused.
     pub(super) fn check_room(&self) -> Result<()> {

@@ -51,6 +51,7 @@ pub(super) fn answer(
                 return volumes::set(shared, by, (directory, change), time).await;
             }
             Update::ChangePrincipals(change) => return users::change(shared, by, change, time).await,
+            Update::ImportUsers(all) => return users::import(shared, by, all, time).await,
             Update::Revoke(name) => return certificates::revoke(shared, by, name, time).await,
             Update::Administer { node, action } => return chains::administer(shared, by, (node, action), time).await,
             Update::RecordKeyEvent { asker, event } => {

@@ -1,5 +1,6 @@
 //! `dfs keys backup`. The key servers get only a public key, never the passphrase or the root key.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::Context;
@@ -126,12 +127,20 @@ async fn write(client: &AdminClient, loaded: &ClusterFile, file: &Path, argument
         .await
         .map_err(Failure::plain)?;
     let header = Backup::parse(&bytes).map_err(Failure::plain)?.header;
+    // Only keys that the key servers have dropped may be missing, and no volume that exists has such.
+    let existing: Option<BTreeSet<VolumeId>> = match &old {
+        Some(old) if old.ended_volumes < header.ended_volumes => {
+            Some(client.volumes().await?.iter().map(|it| it.id).collect())
+        }
+        _ => None,
+    };
+    let is_removed = |id| id != VolumeId::DEFAULT && existing.as_ref().is_some_and(|all| !all.contains(&id));
     if old.as_ref().is_some_and(|old| old.lock.root.is_some()) && header.lock.root.is_none() {
         return Err(Failure::usage(format!(
             "{} has the root key, and the new backup would not; name it with --root-key, or a new file",
             file.display()
         )));
-    } else if old.is_some_and(|old| old.has_more_than(&header)) {
+    } else if old.is_some_and(|old| old.has_more_than(&header, is_removed)) {
         return Err(Failure::usage(format!(
             "{} has keys that the key servers have lost; keep it, and name a new file",
             file.display()

@@ -198,7 +198,7 @@ fn latest(path: &Path) -> Outcome<(PathBuf, Backup)> {
     let versions = |backup: &Backup| backup.header.covers.values().map(|last| u64::from(last.0)).sum::<u64>();
     let found = all
         .into_iter()
-        .max_by_key(|(_, backup)| (versions(backup), backup.header.at));
+        .max_by_key(|(_, backup)| (backup.header.ended_volumes, versions(backup), backup.header.at));
     found.ok_or_else(|| Failure::new(format!("{} has no backup of keys", path.display())))
 }
 

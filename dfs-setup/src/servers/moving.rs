@@ -97,7 +97,7 @@ pub(crate) async fn replace(directory: &Path, name: NodeName, address: HostPort,
     let client = loaded.connect_admin().await?;
     let needs_root = name.role == Role::Meta
         || client
-            .key_servers()
+            .key_servers_from(dfs_common::VolumeId::DEFAULT, 0)
             .await?
             .values()
             .flatten()

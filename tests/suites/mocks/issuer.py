@@ -30,8 +30,8 @@ class Issuer:
             "/keys": {"keys": [{"kty": "RSA", "kid": "1", "n": encode(modulus), "e": "AQAB"}]},
         }
 
-    def token(self, subject, audience="dfs", is_signed=True, seconds=3600):
-        claims = {"iss": self.url, "aud": audience, "sub": subject, "exp": int(time.time()) + seconds}
+    def token(self, subject, audience="dfs", is_signed=True, seconds=3600, **more):
+        claims = {"iss": self.url, "aud": audience, "sub": subject, "exp": int(time.time()) + seconds, **more}
         text = ".".join(encode(json.dumps(it).encode()) for it in ({"alg": "RS256", "kid": "1"}, claims))
         signature = openssl("dgst -sha256 -sign key.pem", text.encode() if is_signed else b"another text")
         return f"{text}.{encode(signature)}"

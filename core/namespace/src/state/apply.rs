@@ -128,6 +128,7 @@ impl<S: Store> Applier<'_, S> {
             CommandKind::Change(_)
                 | CommandKind::ChangeOfFormat18(_)
                 | CommandKind::CheckedChange(_)
+                | CommandKind::VisitorChange(..)
                 | CommandKind::Changes(_)
                 | CommandKind::HeldChanges(_)
         ) && let Err(OpError::Store(error)) = volumes::account(&mut self.rows, &self.counters, Cause::System)
@@ -187,6 +188,10 @@ impl<S: Store> Applier<'_, S> {
                 self.change(request, Condition::Format18, time).map(Outcome::from)
             }
             CommandKind::CheckedChange(request) => self.change(request, Condition::Checked, time).map(Outcome::from),
+            CommandKind::VisitorChange(token, request) => self
+                .change(request, Condition::Visitor(*token), time)
+                .map(Outcome::from),
+            CommandKind::ImportUsers { users, secret } => self.import_users(users, *secret, ask),
             CommandKind::Changes(all) => self.changes(all.iter().map(|request| (request, Condition::Format15)), time),
             CommandKind::HeldChanges(all) => self.changes(
                 all.iter().map(|it| (&it.request, Condition::Premise(&it.premise))),

@@ -5,7 +5,9 @@ use std::time::Duration;
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::meta::{ChangeRequest, MAX_CHANGES_IN_FLIGHT, Premise, Reservation, Shown};
 use dfs_common::wire::namespace::{NamespaceChange, NamespaceOp};
-use dfs_common::{Error, ErrorCode, Hold, HoldEpoch, InodeId, RetryClass, SequenceNumber, SessionId, Timestamp};
+use dfs_common::{
+    Error, ErrorCode, Hold, HoldEpoch, InodeId, RetryClass, SequenceNumber, SessionId, Timestamp, TokenId,
+};
 
 use super::applier::Applier;
 use super::refusal::Refusal;
@@ -40,6 +42,8 @@ pub(super) enum Condition<'a> {
     AfterRefusal(&'a Premise),
     /// Its caller is checked against the inodes as they are now.
     Checked,
+    /// The same, as the user whose token a gateway has named.
+    Visitor(TokenId),
     /// The same in a log up to format 18, when nothing in a volume was held.
     Format18,
     /// It comes from a log up to format 15, and keeps the rules of that time.
@@ -151,7 +155,7 @@ impl<S: Store> Applier<'_, S> {
             Condition::Premise(premise) | Condition::AfterRefusal(premise) => {
                 conditions::is_true(&self.rows, self.hasher, request, premise)
             }
-            Condition::Checked | Condition::Format18 | Condition::Format15 => Ok(false),
+            Condition::Checked | Condition::Visitor(_) | Condition::Format18 | Condition::Format15 => Ok(false),
         }
     }
 
@@ -205,7 +209,11 @@ impl<S: Store> Applier<'_, S> {
             self.rows.put(answer_key, store::encode(&answer)?);
             return Ok(ChangeResult::Answered(answer));
         }
-        let actor = match tokens::actor(&self.rows, &session) {
+        let actor = match condition {
+            Condition::Visitor(token) => tokens::visitor(&self.rows, token),
+            _ => tokens::actor(&self.rows, &session),
+        };
+        let actor = match actor {
             Ok(actor) => actor.map(|(_, actor)| actor.for_caller(request.caller)),
             Err(OpError::Store(error)) => return Err(error),
             Err(OpError::Obstructed(obstacle)) => return Ok(ChangeResult::Obstructed(obstacle)),
@@ -230,7 +238,7 @@ impl<S: Store> Applier<'_, S> {
             routing: &self.routing,
         };
         let checked = match condition {
-            Condition::Checked | Condition::Format18 => {
+            Condition::Checked | Condition::Visitor(_) | Condition::Format18 => {
                 conditions::check_caller(&self.rows, self.hasher, context, &request.op)
             }
             Condition::Premise(_) | Condition::AfterRefusal(_) | Condition::Format15 => Ok(context),

@@ -16,14 +16,19 @@ use super::key_servers::kek_range;
 use super::machine::State;
 use super::snapshots::versions_of;
 use crate::command::{KeyCommand, Outcome};
+use crate::file_spans;
 use crate::refusal::Refusal;
+use crate::release::has_indexes;
 use crate::rows::{Body, InodeRow};
 use crate::store::{self, Rows, Store, StoreError, keys};
 use crate::volumes::kek_floor;
 
-/// Inodes that one page of a scan reads. Clients wait for it, and for the replacement of its keys.
-const SCANNED_MAX: usize = 32;
-const _: () = assert!(2 * SCANNED_MAX <= FILE_KEYS_MAX, "one command replaces a page's keys");
+/// Inodes that one page of a scan reads. A commit waits for it, for about two milliseconds.
+const SCANNED_MAX: usize = 512;
+
+/// The same while a key server may be of protocol 36, which replaces a page's keys in one command.
+const EARLY_SCANNED_MAX: usize = 32;
+const _: () = assert!(2 * EARLY_SCANNED_MAX <= FILE_KEYS_MAX);
 
 impl<S: Store> Applier<'_, S> {
     pub(super) fn change_keys(&mut self, command: &KeyCommand) -> Result<Outcome, StoreError> {
@@ -37,6 +42,23 @@ impl<S: Store> Applier<'_, S> {
                 self.rows.put(keys::kek_floor(*volume), store::encode(&floor)?);
                 self.rows
                     .put(keys::kek_highest(*volume), store::encode(&known.highest.max(*version))?);
+                // Its first keys were fetched while it ended.
+                if known.floor < KekVersion::FILES_KEY
+                    && file_spans::is_indexed(&self.rows, *volume)?
+                    && *volume < self.counters.next_volume
+                    && self.rows.get(&keys::usage(*volume))?.is_none()
+                {
+                    self.rows.put(keys::ended_volume(*volume), Vec::new());
+                }
+            }
+            KeyCommand::Forget(volumes) => {
+                for &volume in volumes {
+                    if self.rows.get(&keys::ended_volume(volume))?.is_some() {
+                        for key in [keys::ended_volume, keys::kek_floor, keys::kek_highest] {
+                            self.rows.delete(key(volume));
+                        }
+                    }
+                }
             }
             KeyCommand::Announce => {
                 let next = revision(&self.rows)?.next();
@@ -147,14 +169,25 @@ impl<S: Store> State<S> {
         let cache = self.cache.read();
         let end = inodes.end.min(cache.counters.next_inode);
         let from = inodes.start.min(end);
-        let present = self.store.scan(&keys::inode(from), &keys::inode(end), SCANNED_MAX)?;
-        let saved = versions_of(&self.store, volume, from..end, SCANNED_MAX)?;
-        // A page ends where the shorter of the two scans does. All versions of a file have one key,
-        // but the last one that was read may be an absence.
-        let last_present = present.get(SCANNED_MAX - 1).and_then(|(key, _)| keys::inode_of(key));
+        let page = if has_indexes(&self.store)? {
+            SCANNED_MAX
+        } else {
+            EARLY_SCANNED_MAX
+        };
+        let (ranges, searched) = file_spans::ranges(&self.store, volume, from..end, page)?;
+        let mut present = Vec::new();
+        for range in ranges {
+            let (from, to) = (keys::inode(range.start), keys::inode(range.end));
+            present.extend(self.store.scan(&from, &to, page - present.len())?);
+        }
+        let saved = versions_of(&self.store, volume, from..searched, page)?;
+        // A page ends where the shortest of the three scans does. All versions of a file have one
+        // key, but the last one that was read may be an absence.
+        let last_present = present.get(page - 1).and_then(|(key, _)| keys::inode_of(key));
         let last = last_present
             .into_iter()
-            .chain(saved.get(SCANNED_MAX - 1).map(|(_, inode, _)| *inode))
+            .chain(saved.get(page - 1).map(|(_, inode, _)| *inode))
+            .chain((searched < end).then(|| InodeId(searched.0 - 1)))
             .min();
         let rest = last
             .map(|last| versions_of(&self.store, volume, last..last.next(), usize::MAX))

@@ -11,10 +11,11 @@ use super::applier::{Applier, Ask};
 use super::machine::State;
 use super::people::{enabled, find_user, profile};
 use super::refusal::Refusal;
-use super::tokens;
+use super::token_index::FOR_EVER;
+use super::tokens::{self, proof_of};
 use crate::command::Outcome;
 use crate::obstacle::{OpError, OpResult};
-use crate::store::{self, Rows, Store, StoreError, keys};
+use crate::store::{self, Store, StoreError, keys};
 
 #[derive(Debug, thiserror::Error)]
 enum Invalid {
@@ -30,14 +31,6 @@ enum Invalid {
 
 dfs_common::error_code!(Invalid => InvalidArgument);
 
-/// `None`: it is no token for gateways.
-pub(super) fn proof_of<R: Rows + ?Sized>(rows: &R, id: TokenId) -> Result<Option<Proof>, StoreError> {
-    if id.user().is_some() {
-        return Ok(Some(Proof::S3Key));
-    }
-    store::get(rows, &keys::proof(id))
-}
-
 impl<S: Store> Applier<'_, S> {
     pub(super) fn issue_gateway_token(
         &mut self,
@@ -48,8 +41,13 @@ impl<S: Store> Applier<'_, S> {
     ) -> Result<Outcome, StoreError> {
         let before = self.counters;
         let issued = self.new_gateway_token(by, request, now).and_then(|(token, user)| {
-            tokens::record(&mut self.rows, &mut self.counters, (id, &token), (&user, signer))?;
-            self.rows.put(keys::proof(id), store::encode(&request.proof)?);
+            tokens::check_number(&self.rows, (token.user, &user), token.user, now)?;
+            tokens::record(
+                &mut self.rows,
+                &mut self.counters,
+                (id, &token, Some(request.proof)),
+                signer,
+            )?;
             Ok((id, token, user))
         });
         match issued {
@@ -89,7 +87,7 @@ impl<S: Store> Applier<'_, S> {
             inode: Scope::EVERYWHERE,
             permissions: request.permissions,
             issued: now,
-            until: request.seconds.map_or(tokens::FOR_EVER, after),
+            until: request.seconds.map_or(FOR_EVER, after),
             within: None,
         };
         Ok((token, enabled(&self.rows, user)?))
@@ -147,7 +145,7 @@ fn identity(id: TokenId, token: &Token, user: User) -> Identity {
         uid: user.uid,
         permissions: token.permissions,
         issued: token.issued,
-        until: Some(token.until).filter(|&until| until != tokens::FOR_EVER),
+        until: Some(token.until).filter(|&until| until != FOR_EVER),
     }
 }
 
@@ -167,19 +165,37 @@ impl<S: Store> State<S> {
         }
     }
 
+    /// With indexes there may be more; see [`Self::s3_key_page`].
     pub fn s3_keys(&self) -> Result<Vec<Identity>, StoreError> {
+        let all = {
+            let _cache = self.cache.read();
+            tokens::all(&self.store)?
+        };
+        all.into_iter()
+            .filter_map(|(id, _)| self.s3_key(id).transpose())
+            .collect()
+    }
+
+    /// `None`: it is gone, or is another kind of token.
+    pub(super) fn s3_key(&self, id: TokenId) -> Result<Option<Identity>, StoreError> {
         let _cache = self.cache.read();
-        let mut found = Vec::new();
-        for (id, token) in tokens::all(&self.store)? {
-            if proof_of(&self.store, id)? == Some(Proof::S3Key) {
-                found.extend(store::get(&self.store, &keys::user(token.user))?.map(|user| identity(id, &token, user)));
-            }
-        }
-        Ok(found)
+        let (Some(token), Some(Proof::S3Key)) = (tokens::find(&self.store, id)?, proof_of(&self.store, id)?) else {
+            return Ok(None);
+        };
+        Ok(store::get(&self.store, &keys::user(token.user))?.map(|user| identity(id, &token, user)))
     }
 
     pub fn rate_limits(&self) -> Result<RateLimits, StoreError> {
         let _cache = self.cache.read();
         Ok(store::get(&self.store, &keys::RATES)?.unwrap_or_default())
+    }
+
+    /// Gateways ask for this with most requests of a user who calls seldom.
+    pub fn rate_of(&self, user: &User) -> Result<Rate, StoreError> {
+        let _cache = self.cache.read();
+        match self.store.value(&keys::RATES)? {
+            Some(row) => Ok(store::decode_often::<RateLimits>(&keys::RATES, &row)?.of(user)),
+            None => Ok(Rate::default()),
+        }
     }
 }

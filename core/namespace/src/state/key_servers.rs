@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use dfs_common::wire::keys::{KekRange, LogMark};
+use dfs_common::wire::keys::{KekRange, LogMark, VOLUMES_TOGETHER};
 use dfs_common::wire::members::Addresses;
 use dfs_common::{KekVersion, MetaId, MetaPlace, NodeName, Role, VolumeId};
 
@@ -14,6 +14,9 @@ use super::users::raise_epoch;
 use crate::command::Outcome;
 use crate::store::{self, Rows, Store, StoreError, keys};
 use crate::volumes::kek_floor;
+
+/// One command forgets them, with an audit record for each.
+const ENDED_TOGETHER: usize = 512;
 
 pub(super) fn moved<R: Rows + ?Sized>(rows: &R) -> Result<Addresses, StoreError> {
     Ok(store::get(rows, &keys::KEY_SERVERS)?.unwrap_or_default())
@@ -75,14 +78,27 @@ impl<S: Store> State<S> {
         kek_range(&self.store, volume)
     }
 
-    /// Of all volumes that have had keys.
-    pub fn kek_ranges(&self) -> Result<BTreeMap<VolumeId, KekRange>, StoreError> {
-        let next = self.cache.read().counters.next_volume;
-        let mut all = BTreeMap::new();
-        for volume in (0..next.0).map(VolumeId) {
-            let range = self.kek_range(volume)?;
-            all.extend((range.floor >= KekVersion::FILES_KEY).then_some((volume, range)));
-        }
-        Ok(all)
+    /// Of the first volumes from `first` on that have had keys.
+    pub fn kek_ranges(&self, first: VolumeId, limit: usize) -> Result<BTreeMap<VolumeId, KekRange>, StoreError> {
+        let volumes = self.volumes_with(keys::kek_floor, first, limit)?.into_iter();
+        volumes.map(|volume| Ok((volume, self.kek_range(volume)?))).collect()
+    }
+
+    /// Some of the volumes whose keys the key servers may drop.
+    pub fn ended_volumes(&self) -> Result<Vec<VolumeId>, StoreError> {
+        self.volumes_with(keys::ended_volume, VolumeId(0), ENDED_TOGETHER)
+    }
+
+    fn volumes_with(
+        &self,
+        key: fn(VolumeId) -> Vec<u8>,
+        first: VolumeId,
+        limit: usize,
+    ) -> Result<Vec<VolumeId>, StoreError> {
+        let _cache = self.cache.read();
+        let found = self
+            .store
+            .scan(&key(first), &key(VolumeId(u32::MAX)), limit.min(VOLUMES_TOGETHER))?;
+        Ok(found.iter().filter_map(|(key, _)| keys::volume_of(key)).collect())
     }
 }

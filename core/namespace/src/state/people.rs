@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use dfs_common::actor::Actor;
-use dfs_common::{InodeId, PrincipalKind, PrincipalName, User, UserId};
+use dfs_common::{InodeId, Principal, PrincipalKind, PrincipalName, Roster, Standing, User, UserId};
 use serde::{Deserialize, Serialize};
 
 use super::refusal::Refusal;
@@ -31,6 +31,31 @@ pub(super) struct SuspendedRow {
 
 pub(super) fn profile<R: Rows + ?Sized>(rows: &R, id: UserId) -> Result<ProfileRow, StoreError> {
     Ok(store::get(rows, &keys::profile(id))?.unwrap_or_default())
+}
+
+pub(super) fn roster<R: Rows + ?Sized>(rows: &R) -> Result<Roster, StoreError> {
+    Ok(store::get(rows, &keys::ROSTER)?.unwrap_or_default())
+}
+
+pub(super) fn principal<R: Rows + ?Sized>(rows: &R, id: UserId, user: User) -> Result<Principal, StoreError> {
+    let ProfileRow { kind, is_removed } = profile(rows, id)?;
+    let standing = match (is_removed, user.disabled) {
+        (true, _) => Standing::Removed,
+        (false, true) => Standing::Disabled,
+        (false, false) => Standing::Enabled,
+    };
+    Ok(Principal {
+        id,
+        user,
+        kind,
+        standing,
+    })
+}
+
+/// The principal with this number, also a removed one.
+pub(super) fn numbered<R: Rows + ?Sized>(rows: &R, id: UserId) -> Result<Option<Principal>, StoreError> {
+    let user: Option<User> = store::get(rows, &keys::user(id))?;
+    user.map(|user| principal(rows, id, user)).transpose()
 }
 
 /// The user without the roles and groups that are disabled.

@@ -4,6 +4,7 @@
 
 use dfs_common::access::{ADMIN, Subject, usual_roles};
 use dfs_common::principal::{Group, ROSTER_MAX};
+use dfs_common::wire::listing::PrincipalSet;
 use dfs_common::{
     AccessList, MappedHost, Principal, PrincipalChange, PrincipalKind, PrincipalName, Principals, Roster, Standing,
     Timestamp, User, UserId,
@@ -11,10 +12,10 @@ use dfs_common::{
 
 use super::applier::Applier;
 use super::machine::State;
-use super::people::{ProfileRow, SuspendedRow, profile};
-use super::rows::PAGE_ROWS;
-use super::users;
+use super::people::{ProfileRow, SuspendedRow, numbered, principal, profile, roster};
+use super::{user_index, users};
 use crate::command::Outcome;
+use crate::name_hash::NameHash;
 use crate::obstacle::{OpError, OpResult};
 use crate::store::{self, Rows, Store, StoreError, keys};
 
@@ -51,35 +52,14 @@ dfs_common::error_code!(Refusal<'_> {
     InList | Gid | InUse | TooMany => InvalidArgument,
 });
 
-fn roster<R: Rows + ?Sized>(rows: &R) -> Result<Roster, StoreError> {
-    Ok(store::get(rows, &keys::ROSTER)?.unwrap_or_default())
-}
-
-fn principal<R: Rows + ?Sized>(rows: &R, id: UserId, user: User) -> Result<Principal, StoreError> {
-    let ProfileRow { kind, is_removed } = profile(rows, id)?;
-    let standing = match (is_removed, user.disabled) {
-        (true, _) => Standing::Removed,
-        (false, true) => Standing::Disabled,
-        (false, false) => Standing::Enabled,
-    };
-    Ok(Principal {
-        id,
-        user,
-        kind,
-        standing,
-    })
-}
-
-fn principals<R: Rows + ?Sized>(rows: &R) -> Result<Principals, StoreError> {
+/// All of them, in order.
+pub(super) fn all<R: Rows + ?Sized>(rows: &R, hasher: &dyn NameHash) -> Result<Vec<Principal>, StoreError> {
     let mut all = Vec::new();
-    let range = (keys::user(UserId(0)), keys::user(UserId(u64::MAX)));
-    store::for_each_row(rows, range, PAGE_ROWS, |(key, value)| {
-        let id = keys::first_id(&key).ok_or_else(|| StoreError::Broken("a user's key is short".into()))?;
-        all.push(principal(rows, UserId(id), store::decode(&key, &value)?)?);
-        Ok(())
+    user_index::find_member(rows, hasher, &PrincipalSet::All, |it| {
+        all.push(it);
+        None::<()>
     })?;
-    let roster = roster(rows)?;
-    Ok(Principals { all, roster })
+    Ok(all)
 }
 
 impl<S: Store> Applier<'_, S> {
@@ -97,10 +77,14 @@ impl<S: Store> Applier<'_, S> {
             },
             PrincipalChange::Set(id, user, kind) => self.set_principal(*id, user, kind),
             PrincipalChange::Remove(id, name) => self.remove_principal(*id, name),
-            PrincipalChange::AddRole(name) => self.change_roster(|known| add_role(known, name)),
-            PrincipalChange::SetRole(name, standing) => self.change_roster(|known| set_role(known, name, *standing)),
-            PrincipalChange::AddGroup(name, gid) => self.change_roster(|known| add_group(known, name, *gid)),
-            PrincipalChange::SetGroup(name, standing) => self.change_roster(|known| set_group(known, name, *standing)),
+            PrincipalChange::AddRole(name) => self.change_roster(|_, roster| add_role(roster, name)),
+            PrincipalChange::SetRole(name, standing) => {
+                self.change_roster(|this, roster| this.set_role(roster, name, *standing))
+            }
+            PrincipalChange::AddGroup(name, gid) => self.change_roster(|_, roster| add_group(roster, name, *gid)),
+            PrincipalChange::SetGroup(name, standing) => {
+                self.change_roster(|this, roster| this.set_group(roster, name, *standing))
+            }
         };
         if done.is_err() {
             self.counters = before;
@@ -114,6 +98,8 @@ impl<S: Store> Applier<'_, S> {
         let (kind, is_removed) = (kind.clone(), false);
         self.rows
             .put(keys::profile(id), store::encode(&ProfileRow { kind, is_removed })?);
+        let added = principal(&self.rows, id, new.0.clone())?;
+        user_index::update(&mut self.rows, self.hasher, None, &added)?;
         Ok(id)
     }
 
@@ -138,8 +124,7 @@ impl<S: Store> Applier<'_, S> {
     }
 
     fn present(&self, id: UserId, name: &PrincipalName) -> OpResult<Principal> {
-        let user: Option<User> = store::get(&self.rows, &keys::user(id))?;
-        let found = user.map(|user| principal(&self.rows, id, user)).transpose()?;
+        let found = numbered(&self.rows, id)?;
         let found = found.filter(|found| found.standing != Standing::Removed && found.user.name == *name);
         Ok(found.ok_or(Refusal::Missing("user", name))?)
     }
@@ -160,23 +145,62 @@ impl<S: Store> Applier<'_, S> {
     fn replace(&mut self, before: &Principal, user: &User, row: &ProfileRow) -> OpResult<()> {
         let administers = |user: &User| user.is_admin() && !user.disabled;
         if administers(&before.user) && !administers(user) {
-            let all = principals(&self.rows)?.all;
-            if !all
-                .iter()
-                .any(|other| other.id != before.id && administers(&other.user))
-            {
+            let admins = PrincipalSet::WithRole(ADMIN.parse().map_err(OpError::Answer)?);
+            let is_other = |other: Principal| (other.id != before.id && administers(&other.user)).then_some(());
+            if user_index::find_member(&self.rows, self.hasher, &admins, is_other)?.is_none() {
                 return Err(Refusal::LastAdmin(&user.name).into());
             }
         }
         users::set(&mut self.rows, &mut self.counters, (before.id, user))?;
         self.rows.put(keys::profile(before.id), store::encode(row)?);
+        let after = principal(&self.rows, before.id, user.clone())?;
+        Ok(user_index::update(&mut self.rows, self.hasher, Some(before), &after)?)
+    }
+
+    fn set_role(&self, roster: &mut Roster, name: &PrincipalName, standing: Standing) -> OpResult<()> {
+        if !roster.has_role(name) {
+            return Err(Refusal::Missing("role", name).into());
+        }
+        let is_refused = match standing {
+            Standing::Enabled => false,
+            Standing::Disabled => name.as_str() == ADMIN,
+            Standing::Removed => usual_roles().any(|usual| usual == *name),
+        };
+        if is_refused {
+            return Err(Refusal::Usual(name, standing).into());
+        }
+        self.check_unused(("role", name), standing, &PrincipalSet::WithRole(name.clone()))?;
+        roster.roles.insert(name.clone(), standing);
         Ok(())
     }
 
-    fn change_roster(&mut self, change: impl FnOnce(&mut Principals) -> OpResult<()>) -> OpResult<()> {
-        let mut known = principals(&self.rows)?;
-        change(&mut known)?;
-        let roster = known.roster;
+    fn set_group(&self, roster: &mut Roster, name: &PrincipalName, standing: Standing) -> OpResult<()> {
+        let found = roster.present_groups().find(|(other, _)| *other == name);
+        let gid = found.ok_or(Refusal::Missing("group", name))?.1.gid;
+        self.check_unused(("group", name), standing, &PrincipalSet::InGroup(gid))?;
+        roster.groups.insert(name.clone(), Group { gid, standing });
+        Ok(())
+    }
+
+    /// A role or group can be removed only if nobody has it.
+    fn check_unused(
+        &self,
+        (noun, name): (&'static str, &PrincipalName),
+        standing: Standing,
+        members: &PrincipalSet,
+    ) -> OpResult<()> {
+        if standing != Standing::Removed {
+            return Ok(());
+        }
+        match &user_index::find_member(&self.rows, self.hasher, members, |it| Some(it.user.name))? {
+            Some(member) => Err(Refusal::InUse { noun, name, member }.into()),
+            None => Ok(()),
+        }
+    }
+
+    fn change_roster(&mut self, change: impl FnOnce(&Self, &mut Roster) -> OpResult<()>) -> OpResult<()> {
+        let mut roster = roster(&self.rows)?;
+        change(self, &mut roster)?;
         if roster.roles.len() + roster.groups.len() > ROSTER_MAX {
             return Err(Refusal::TooMany.into());
         }
@@ -202,32 +226,15 @@ impl<S: Store> Applier<'_, S> {
     }
 }
 
-fn add_role(known: &mut Principals, name: &PrincipalName) -> OpResult<()> {
-    match known.roster.roles.insert(name.clone(), Standing::Enabled) {
+fn add_role(roster: &mut Roster, name: &PrincipalName) -> OpResult<()> {
+    match roster.roles.insert(name.clone(), Standing::Enabled) {
         Some(_) => Err(Refusal::Exists("role", name).into()),
         None => Ok(()),
     }
 }
 
-fn set_role(known: &mut Principals, name: &PrincipalName, standing: Standing) -> OpResult<()> {
-    if !known.roster.has_role(name) {
-        return Err(Refusal::Missing("role", name).into());
-    }
-    let is_refused = match standing {
-        Standing::Enabled => false,
-        Standing::Disabled => name.as_str() == ADMIN,
-        Standing::Removed => usual_roles().any(|usual| usual == *name),
-    };
-    if is_refused {
-        return Err(Refusal::Usual(name, standing).into());
-    }
-    check_unused(known, ("role", name), standing, |user| user.roles.contains(name))?;
-    known.roster.roles.insert(name.clone(), standing);
-    Ok(())
-}
-
-fn add_group(known: &mut Principals, name: &PrincipalName, gid: u32) -> OpResult<()> {
-    let groups = &mut known.roster.groups;
+fn add_group(roster: &mut Roster, name: &PrincipalName, gid: u32) -> OpResult<()> {
+    let groups = &mut roster.groups;
     if groups.contains_key(name) {
         return Err(Refusal::Exists("group", name).into());
     }
@@ -242,34 +249,19 @@ fn add_group(known: &mut Principals, name: &PrincipalName, gid: u32) -> OpResult
     Ok(())
 }
 
-fn set_group(known: &mut Principals, name: &PrincipalName, standing: Standing) -> OpResult<()> {
-    let found = known.roster.present_groups().find(|(other, _)| *other == name);
-    let gid = found.ok_or(Refusal::Missing("group", name))?.1.gid;
-    check_unused(known, ("group", name), standing, |user| user.is_in(gid))?;
-    known.roster.groups.insert(name.clone(), Group { gid, standing });
-    Ok(())
-}
-
-/// A role or group can be removed only if nobody has it.
-fn check_unused(
-    known: &Principals,
-    (noun, name): (&'static str, &PrincipalName),
-    standing: Standing,
-    has: impl Fn(&User) -> bool,
-) -> OpResult<()> {
-    match known.present().find(|principal| has(&principal.user)) {
-        Some(principal) if standing == Standing::Removed => {
-            let member = &principal.user.name;
-            Err(Refusal::InUse { noun, name, member }.into())
-        }
-        _ => Ok(()),
-    }
-}
-
 impl<S: Store> State<S> {
+    /// All of them. [`Self::principal_page`] suits any number.
     pub fn principals(&self) -> Result<Principals, StoreError> {
         let _cache = self.cache.read();
-        principals(&self.store)
+        Ok(Principals {
+            all: all(&self.store, self.hasher.as_ref())?,
+            roster: roster(&self.store)?,
+        })
+    }
+
+    pub fn roster(&self) -> Result<Roster, StoreError> {
+        let _cache = self.cache.read();
+        roster(&self.store)
     }
 
     /// `None`: the principal is not a mapped host.

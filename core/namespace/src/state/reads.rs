@@ -5,6 +5,7 @@ use dfs_common::{ErrorCode, InodeId, SequenceNumber, SessionId, ValidName};
 
 use super::machine::State;
 use super::rows::Orphan;
+use super::users::Sender;
 use super::{users, volumes};
 use crate::access::Checker;
 use crate::obstacle::{Obstacle, answer_or_obstacle};
@@ -25,11 +26,21 @@ impl<S: Store> State<S> {
         reads: &[NamespaceRead],
         usage: StatFs,
     ) -> Result<Vec<dfs_common::Result<NamespaceAnswer>>, Obstacle> {
+        self.read_for(asker.into(), reads, usage)
+    }
+
+    /// The same, perhaps for the caller of a gateway.
+    pub fn read_for(
+        &self,
+        sender: Sender,
+        reads: &[NamespaceRead],
+        usage: StatFs,
+    ) -> Result<Vec<dfs_common::Result<NamespaceAnswer>>, Obstacle> {
         if reads.iter().any(|read| read.subject().snapshot().is_some()) {
-            return reads.iter().map(|read| self.read_one(asker, read, usage)).collect();
+            return reads.iter().map(|read| self.read_one(sender, read, usage)).collect();
         }
-        let cache = self.cache.read();
-        let user = match answer_or_obstacle(users::user_of(&self.store, &cache.counters, asker))? {
+        let (cache, asker) = (self.cache.read(), sender.session);
+        let user = match answer_or_obstacle(users::user_of(&self.store, &cache.counters, sender))? {
             Ok(user) => user,
             Err(error) => return Ok(reads.iter().map(|_| Err(error.clone())).collect()),
         };
@@ -59,7 +70,7 @@ impl<S: Store> State<S> {
 
     fn read_one(
         &self,
-        asker: SessionId,
+        sender: Sender,
         read: &NamespaceRead,
         usage: StatFs,
     ) -> Result<dfs_common::Result<NamespaceAnswer>, Obstacle> {
@@ -67,15 +78,15 @@ impl<S: Store> State<S> {
         if inode.snapshot().is_none() || matches!(read, NamespaceRead::StatFs { .. }) {
             let inode = self.root_for(inode);
             return Ok(self
-                .read(asker, &[read.about(inode)], usage)?
+                .read_for(sender, &[read.about(inode)], usage)?
                 .pop()
                 .unwrap_or_else(|| Err(ErrorCode::Internal.into())));
         }
         let user = {
             let cache = self.cache.read();
-            users::user_of(&self.store, &cache.counters, asker)
+            users::user_of(&self.store, &cache.counters, sender)
         };
-        answer_or_obstacle(user.and_then(|user| self.read_snapshot((asker, user.as_ref()), read)))
+        answer_or_obstacle(user.and_then(|user| self.read_snapshot((sender.session, user.as_ref()), read)))
     }
 
     /// The inode at a path from `top`, and the session that holds it.

@@ -19,12 +19,13 @@ use crate::store::{self, Store, StoreError, keys};
 
 /// Five days at 10,000 a second. Inode numbers allow 4,096 such leaps.
 const LEAP: u64 = 1 << 32;
-const USERS_LEAP: u64 = 1 << 20;
+/// More than an import of all users.
+const USERS_LEAP: u64 = 1 << 26;
 /// Runs of leases have only the low 32 bits of a session, and inode numbers 18 of a snapshot.
 const SESSIONS_LEAP: u64 = LEAP + (1 << 24);
 const SNAPSHOTS_LEAP: u32 = (1 << 20) + (1 << 16);
-/// Some loops visit every number.
-const VOLUMES_LEAP: u32 = 1 << 10;
+/// A server of protocol 36 visits every number.
+const VOLUMES_LEAP: u32 = 1 << 16;
 
 #[derive(Clone, Debug)]
 pub struct Recovery {

@@ -2,10 +2,10 @@
 
 use dfs_common::wire::meta::ChangeRequest;
 use dfs_common::wire::transaction::Atomic;
-use dfs_common::{InodeId, Timestamp};
+use dfs_common::{InodeId, Timestamp, TokenId};
 
 use super::machine::State;
-use super::users::user_of;
+use super::users::{Sender, user_of};
 use crate::atomic;
 use crate::context::Context;
 use crate::obstacle::{Obstacle, answer_or_obstacle};
@@ -17,13 +17,14 @@ impl<S: Store> State<S> {
     /// refused. Not every refusal is foreseen.
     pub fn rehearse(
         &self,
-        request: &ChangeRequest,
+        (request, visitor): (&ChangeRequest, Option<TokenId>),
         atomic: &Atomic,
         time: Timestamp,
     ) -> Result<Option<Vec<InodeId>>, Obstacle> {
         let cache = self.cache.read();
         let (mut rows, mut counters) = (Overlay::new(&self.store), cache.counters);
-        let committed = user_of(&self.store, &counters, request.session).and_then(|user| {
+        let session = request.session;
+        let committed = user_of(&self.store, &counters, Sender { session, visitor }).and_then(|user| {
             let actor = user.map(|(_, actor)| actor.for_caller(request.caller));
             let caller = actor
                 .as_ref()

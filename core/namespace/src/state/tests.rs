@@ -3,6 +3,7 @@
 mod access;
 mod atomic;
 mod audit;
+mod bounds;
 mod clones;
 mod conditions;
 mod conflicts;
@@ -22,9 +23,11 @@ mod principals;
 mod quotas;
 mod removals;
 mod snapshots;
+mod tables;
 mod tokens;
 mod trash;
 mod usage;
+mod visitors;
 mod volumes;
 mod xattrs;
 

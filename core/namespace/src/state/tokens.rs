@@ -14,20 +14,26 @@ use super::machine::State;
 use super::people::{acting, enabled, find_user};
 use super::refusal::Refusal;
 use super::rows::{PAGE_ROWS, SessionRow};
+use super::token_index::{self, FOR_EVER};
 use crate::access::{Checker, Holder};
 use crate::name_hash::NameHash;
 use crate::obstacle::{OpError, OpResult, answer_or_obstacle};
+use crate::release::has_indexes;
 use crate::rows::{Counters, SignerRow};
 use crate::store::{self, Overlay, Rows, Store, StoreError, for_each_row, keys};
 
-/// Maximum number of valid tokens. Each is a row, and issuing one reads them all.
-const TOKENS_MAX: usize = 4_096;
+/// Maximum number of valid tokens in a cluster without indexes, where issuing one reads them all.
+const UNINDEXED_MAX: usize = 4_096;
 
-/// Maximum number of valid tokens that one user has given, so that no user can use up
-/// [`TOKENS_MAX`].
-const GIVEN_MAX: usize = 256;
+/// Maximum number of valid tokens that one user has made in the name of one user.
+const MADE_MAX: usize = 256;
 
-pub(super) const FOR_EVER: Timestamp = Timestamp::from_nanos(i64::MAX);
+/// Maximum number of valid tokens that others have made in a user's name, by narrowing. One
+/// command revokes them all.
+const NARROWED_MAX: usize = 4_096;
+
+/// Expired tokens that one command drops.
+const DROPPED_MAX: usize = 512;
 
 /// Longer paths are cut off in lists.
 const PATH_MAX_BYTES: usize = 4_096;
@@ -43,21 +49,25 @@ enum TokenError {
     #[error("an administrator must name the user in whose name the token acts (--as USER); nobody else may")]
     WhoseName,
     #[error(
-        "{user} has given {given} of {all} tokens, and the limits are {GIVEN_MAX} and {TOKENS_MAX}; revoke one: dfs \
-         token revoke"
+        "{user} has given {given} of {all} tokens, and the limits are {MADE_MAX} and {UNINDEXED_MAX}; revoke one: \
+         dfs token revoke. The second limit ends with: dfs upgrade finalize"
     )]
     TooMany {
         user: PrincipalName,
         given: usize,
         all: usize,
     },
+    #[error("a user can have {MADE_MAX} valid tokens and S3 keys in the name of {0}; revoke one: dfs token revoke")]
+    TooManyMade(PrincipalName),
+    #[error("holders have narrowed the tokens of {0} {NARROWED_MAX} times; revoke one: dfs token revoke")]
+    TooManyNarrowed(PrincipalName),
 }
 
 dfs_common::error_code!(TokenError {
     Ended => Unauthorized,
     Unknown => NotFound,
     Empty | WhoseName => InvalidArgument,
-    TooMany => Overloaded,
+    TooMany | TooManyMade | TooManyNarrowed => Overloaded,
 });
 
 /// A token that somebody asks for.
@@ -107,6 +117,21 @@ pub(super) fn actor_of<R: Rows + ?Sized>(rows: &R, reader: Reader) -> OpResult<O
             map: None,
         },
     )))
+}
+
+/// The user for whom a gateway asks with this token. The caller checks that it has not expired.
+pub(super) fn visitor<R: Rows + ?Sized>(rows: &R, id: TokenId) -> OpResult<Option<(UserId, Actor)>> {
+    let (token, _) = find(rows, id)?.zip(proof_of(rows, id)?).ok_or(TokenError::Ended(id))?;
+    let (user, token) = (Some(token.user), Some(id));
+    actor_of(rows, Reader { user, token })
+}
+
+/// `None`: it is no token for gateways.
+pub(super) fn proof_of<R: Rows + ?Sized>(rows: &R, id: TokenId) -> Result<Option<Proof>, StoreError> {
+    if id.user().is_some() {
+        return Ok(Some(Proof::S3Key));
+    }
+    store::get(rows, &keys::proof(id))
 }
 
 /// Somebody who reads without a session.
@@ -172,7 +197,7 @@ pub(super) fn issue<S: Rows + ?Sized>(
     };
     enabled(rows, holder)?;
     let user = enabled(rows, giver)?;
-    check_number(rows, (giver, &user))?;
+    check_number(rows, (giver, &user), new.by.unwrap_or(giver), now)?;
     let actor = Actor {
         scope: within.map(Scope::from),
         ..Actor::from(user.clone())
@@ -193,7 +218,7 @@ pub(super) fn issue<S: Rows + ?Sized>(
         until: within.map_or(until, |within| within.until.min(until)),
         within: new.within,
     };
-    record(rows, counters, (new.id, &token), (&user, new.signer))?;
+    record(rows, counters, (new.id, &token, None), new.signer)?;
     Ok((token, user))
 }
 
@@ -201,11 +226,16 @@ pub(super) fn issue<S: Rows + ?Sized>(
 pub(super) fn record<S: Rows + ?Sized>(
     rows: &mut Overlay<'_, S>,
     counters: &mut Counters,
-    (id, token): (TokenId, &Token),
-    (user, signer): (&User, &[u8]),
+    (id, token, proof): (TokenId, &Token, Option<Proof>),
+    signer: &[u8],
 ) -> OpResult<()> {
-    check_number(rows, (token.user, user))?;
     rows.put(keys::token(id), store::encode(token)?);
+    if let Some(proof) = proof {
+        rows.put(keys::proof(id), store::encode(&proof)?);
+    }
+    if has_indexes(rows)? {
+        index(rows, id, token)?;
+    }
     counters.tokens += 1;
     if !signer.is_empty() && rows.get(&keys::SIGNER)?.is_none() {
         rows.put(keys::SIGNER, store::encode(&SignerRow { key: signer.to_vec() })?);
@@ -217,11 +247,36 @@ pub(super) fn ended(id: TokenId) -> OpError {
     TokenError::Ended(id).into()
 }
 
-/// Checks whether there is room for another token of this user.
-fn check_number<R: Rows + ?Sized>(rows: &R, (giver, user): (UserId, &User)) -> OpResult<()> {
+/// Adds a recorded token to the indexes.
+pub(super) fn index<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, id: TokenId, token: &Token) -> Result<(), StoreError> {
+    let within = token.within.map(|within| find(rows, within)).transpose()?.flatten();
+    let (proof, maker) = (proof_of(rows, id)?, within.map_or(token.user, |within| within.holder));
+    token_index::add(rows, (id, token), proof, maker)
+}
+
+/// Checks whether `maker` may have another token in the name of the giver. Each maker has a count
+/// of its own, so a holder cannot use up the tokens of the giver.
+pub(super) fn check_number<R: Rows + ?Sized>(
+    rows: &R,
+    (giver, user): (UserId, &User),
+    maker: UserId,
+    now: Timestamp,
+) -> OpResult<()> {
+    if has_indexes(rows)? {
+        let mut given = token_index::given(rows, giver)?;
+        given.retain(|(_, it)| it.until > now);
+        let made_by = |user: UserId| given.iter().filter(|(_, it)| it.maker == user).count();
+        if made_by(maker) >= MADE_MAX {
+            return Err(TokenError::TooManyMade(user.name.clone()).into());
+        }
+        if maker != giver && given.len() - made_by(giver) >= NARROWED_MAX {
+            return Err(TokenError::TooManyNarrowed(user.name.clone()).into());
+        }
+        return Ok(());
+    }
     let known = all(rows)?;
     let given = known.iter().filter(|(_, token)| token.user == giver).count();
-    if known.len() >= TOKENS_MAX || given >= GIVEN_MAX {
+    if known.len() >= UNINDEXED_MAX || given >= MADE_MAX {
         let (user, all) = (user.name.clone(), known.len());
         return Err(TokenError::TooMany { user, given, all }.into());
     }
@@ -236,47 +291,63 @@ pub(super) fn revoke<S: Rows + ?Sized>(
 ) -> OpResult<()> {
     let token: Option<Token> = store::get(rows, &keys::token(id))?;
     let may = |token: &Token| by.is_none_or(|by| [token.user, token.holder].contains(&by));
-    if !token.as_ref().is_some_and(may) {
-        return Err(TokenError::Unknown(id).into());
-    }
-    let mut heirs: BTreeMap<TokenId, Vec<TokenId>> = BTreeMap::new();
-    for (id, token) in all(rows)? {
-        if let Some(within) = token.within {
-            heirs.entry(within).or_default().push(id);
-        }
+    let token = token.filter(may).ok_or(TokenError::Unknown(id))?;
+    // A token has the giver of the one that it narrows.
+    let family: Vec<(TokenId, Option<TokenId>)> = if has_indexes(rows)? {
+        let given = token_index::given(rows, token.user)?.into_iter();
+        given.map(|(id, it)| (id, it.within)).collect()
+    } else {
+        all(rows)?.into_iter().map(|(id, it)| (id, it.within)).collect()
+    };
+    let mut heirs: BTreeMap<Option<TokenId>, Vec<TokenId>> = BTreeMap::new();
+    for (id, within) in family {
+        heirs.entry(within).or_default().push(id);
     }
     let mut gone = vec![id];
     while let Some(id) = gone.pop() {
-        forget(rows, counters, id);
-        gone.extend(heirs.remove(&id).unwrap_or_default());
+        forget(rows, counters, id)?;
+        gone.extend(heirs.remove(&Some(id)).unwrap_or_default());
     }
     counters.capabilities_are_stale = true;
     counters.access_changes += 1;
     Ok(())
 }
 
-/// Removes expired tokens. Their sessions have ended by then; see [`State::refused_sessions`].
+/// Removes expired tokens, or the first of many. Their sessions end in any case; see
+/// [`State::refused_sessions`].
 pub(super) fn drop_expired<S: Rows + ?Sized>(
     rows: &mut Overlay<'_, S>,
     counters: &mut Counters,
     now: Timestamp,
 ) -> Result<(), StoreError> {
-    if counters.tokens > 0 {
+    let expired = if counters.tokens == 0 {
+        Vec::new()
+    } else if has_indexes(rows)? {
+        token_index::expired(rows, now, DROPPED_MAX)?
+    } else {
         let expired = all(rows)?.into_iter().filter(|(_, token)| token.until <= now);
-        expired.for_each(|(id, _)| forget(rows, counters, id));
-    }
-    Ok(())
+        expired.map(|(id, _)| id).collect()
+    };
+    expired.into_iter().try_for_each(|id| forget(rows, counters, id))
 }
 
-fn forget<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, counters: &mut Counters, id: TokenId) {
+fn forget<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, counters: &mut Counters, id: TokenId) -> Result<(), StoreError> {
+    if has_indexes(rows)?
+        && let Some(token) = store::get::<Token, _>(rows, &keys::token(id))?
+    {
+        let proof = proof_of(rows, id)?;
+        token_index::remove(rows, (id, &token), proof);
+    }
     rows.delete(keys::token(id));
     rows.delete(keys::proof(id));
     counters.tokens = counters.tokens.saturating_sub(1);
+    Ok(())
 }
 
+/// All tokens of a cluster without indexes.
 pub(super) fn all<R: Rows + ?Sized>(rows: &R) -> Result<Vec<(TokenId, Token)>, StoreError> {
     let (from, to) = keys::tokens();
-    let found = rows.scan(&from, &to, TOKENS_MAX)?;
+    let found = rows.scan(&from, &to, UNINDEXED_MAX)?;
     let decode = |(key, value): &(Vec<u8>, Vec<u8>)| {
         let id = keys::token_of(key).ok_or_else(|| StoreError::Broken("a token's key is short".into()))?;
         Ok((id, store::decode(key, value)?))
@@ -310,32 +381,39 @@ impl<S: Store> State<S> {
     }
 
     /// Every token, or those that a user has given or holds. S3 keys have a list of their own.
+    /// With indexes there may be more; see [`Self::token_page`].
     pub fn tokens(&self, of: Option<UserId>) -> Result<Vec<TokenInfo>, StoreError> {
-        let name = |id| {
-            let _cache = self.cache.read();
-            let user: Option<User> = store::get(&self.store, &keys::user(id))?;
-            user.map(|user| user.name)
-                .ok_or_else(|| StoreError::Broken(format!("user {id:?} of a token is gone")))
-        };
         let found = {
             let _cache = self.cache.read();
             all(&self.store)?
         };
         let concerns = |token: &Token| of.is_none_or(|user| [token.user, token.holder].contains(&user));
         let mut infos = Vec::new();
-        for (id, token) in found.into_iter().filter(|(_, token)| concerns(token)) {
-            if self.proof_of(id)? == Some(Proof::S3Key) {
-                continue;
-            }
-            infos.push(TokenInfo {
-                id,
-                token,
-                user: name(token.user)?,
-                holder: name(token.holder)?,
-                path: self.path_of(token.inode)?,
-            });
+        for (id, _) in found.into_iter().filter(|(_, token)| concerns(token)) {
+            infos.extend(self.token_info(id)?);
         }
         Ok(infos)
+    }
+
+    /// `None`: it is gone, or is an S3 key.
+    pub(super) fn token_info(&self, id: TokenId) -> Result<Option<TokenInfo>, StoreError> {
+        let name = |id| {
+            let _cache = self.cache.read();
+            let user: Option<User> = store::get(&self.store, &keys::user(id))?;
+            user.map(|user| user.name)
+                .ok_or_else(|| StoreError::Broken(format!("user {id:?} of a token is gone")))
+        };
+        let proof = self.proof_of(id)?;
+        let Some(token) = self.token(id)?.filter(|_| proof != Some(Proof::S3Key)) else {
+            return Ok(None);
+        };
+        Ok(Some(TokenInfo {
+            id,
+            token,
+            user: name(token.user)?,
+            holder: name(token.holder)?,
+            path: self.path_of(token.inode)?,
+        }))
     }
 
     /// The path of a directory, as people write it.
@@ -346,7 +424,9 @@ impl<S: Store> State<S> {
         let Some(path) = self.path_of_directory(directory)? else {
             return Ok("(removed)".to_owned());
         };
-        let shown = String::from_utf8_lossy(&path[..path.len().min(PATH_MAX_BYTES)]).into_owned();
+        // A byte that is no UTF-8 becomes three, so the text is cut again.
+        let mut shown = String::from_utf8_lossy(&path[..path.len().min(PATH_MAX_BYTES)]).into_owned();
+        shown.truncate(shown.floor_char_boundary(PATH_MAX_BYTES));
         Ok(if shown.is_empty() { "/".to_owned() } else { shown })
     }
 

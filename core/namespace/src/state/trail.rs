@@ -8,7 +8,7 @@ use dfs_common::{ClusterId, NodeName, SessionId, Timestamp, User, UserId};
 
 use super::people::profile;
 use super::rows::{AuditRow, SessionRow};
-use crate::audit::{describe_command, name_of};
+use crate::audit::{describe_command, name_of, of_user};
 use crate::command::{CommandKind, Denial, Open, Outcome};
 use crate::rows::Counters;
 use crate::store::{self, Batch, Overlay, Rows, StoreError, keys};
@@ -123,6 +123,20 @@ impl Audit {
         session: SessionId,
     ) -> Result<(), StoreError> {
         self.push(&Record::new(time, actor(rows, asker)?, session, "end-session"));
+        Ok(())
+    }
+
+    /// Records a user whom an import has added.
+    pub(super) fn record_imported<R: Rows + ?Sized>(
+        &mut self,
+        rows: &R,
+        (time, asker): (Timestamp, Requester),
+        user: &User,
+    ) -> Result<(), StoreError> {
+        self.push(&Record {
+            detail: of_user(user).into(),
+            ..Record::new(time, actor(rows, asker)?, SessionId::SYSTEM, "add-user")
+        });
         Ok(())
     }
 

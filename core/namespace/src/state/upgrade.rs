@@ -5,7 +5,9 @@ use dfs_common::wire::Protocols;
 
 use super::applier::Applier;
 use super::machine::State;
+use super::{principals, tokens, user_index};
 use crate::command::Outcome;
+use crate::release::{has_indexes, has_protocol_37};
 use crate::store::{self, Store, StoreError, keys};
 
 impl<S: Store> Applier<'_, S> {
@@ -13,7 +15,22 @@ impl<S: Store> Applier<'_, S> {
         if store::get::<u32, _>(&self.rows, &keys::PROTOCOL)? < Some(protocol) {
             self.rows.put(keys::PROTOCOL, store::encode(&protocol)?);
         }
+        if has_protocol_37(&self.rows)? && !has_indexes(&self.rows)? {
+            self.build_indexes()?;
+        }
         Ok(Outcome::Administered(Ok(())))
+    }
+
+    /// One command suffices: protocol 36 sends all users in one message, and has few tokens.
+    fn build_indexes(&mut self) -> Result<(), StoreError> {
+        self.rows.put(keys::INDEXED, store::encode(&self.counters.next_volume)?);
+        for principal in principals::all(&self.rows, self.hasher)? {
+            user_index::update(&mut self.rows, self.hasher, None, &principal)?;
+        }
+        for (id, token) in tokens::all(&self.rows)? {
+            tokens::index(&mut self.rows, id, &token)?;
+        }
+        Ok(())
     }
 }
 

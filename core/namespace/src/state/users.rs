@@ -7,17 +7,19 @@ use dfs_common::inline::Placement;
 use dfs_common::wire::meta::ChangeRequest;
 use dfs_common::wire::namespace::{AccessAnswer, NamespaceAnswer, NamespaceRead};
 use dfs_common::{
-    AccessEpoch, AccessKey, Capability, CutEpoch, InodeId, NodeName, PrincipalName, SessionId, Timestamp, User, UserId,
+    AccessEpoch, AccessKey, Capability, CutEpoch, InodeId, NodeName, PrincipalName, SessionId, Timestamp, TokenId,
+    User, UserId,
 };
 
 use super::machine::State;
 use super::people::{acting, find_caller, in_effect, name_key};
 use super::refusal::Refusal;
 use super::rows::SessionRow;
-use super::tokens::{actor, drop_expired};
+use super::{token_index, tokens};
 use crate::access::{Checker, data_rights, explain, governing};
 use crate::name_hash::NameHash;
 use crate::obstacle::{Obstacle, OpError, OpResult, answer_or_obstacle};
+use crate::release::has_indexes;
 use crate::rows::{Counters, InodeRow, SecretRow};
 use crate::store::{self, Overlay, Rows, Store, StoreError, keys};
 use crate::transaction::need_inode;
@@ -26,20 +28,45 @@ use crate::transaction::need_inode;
 /// still use its data until then.
 const EPOCH_MINUTES: i64 = 10;
 
-/// The user whose session asks. `None`: a host's or the system's.
+/// A session that asks, perhaps for the caller of a gateway.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Sender {
+    pub session: SessionId,
+    /// That caller's S3 key or bearer token.
+    pub visitor: Option<TokenId>,
+}
+
+impl From<SessionId> for Sender {
+    fn from(session: SessionId) -> Self {
+        Self { session, visitor: None }
+    }
+}
+
+/// The user who asks. `None`: a host or the system.
 ///
 /// # Errors
 /// If the session has ended, so that its owner is unknown, or if the user is disabled.
 pub(super) fn user_of<R: Rows + ?Sized>(
     rows: &R,
     counters: &Counters,
-    session: SessionId,
+    sender: impl Into<Sender>,
 ) -> OpResult<Option<(UserId, Actor)>> {
-    if counters.next_user.0 == FIRST_USER || session == SessionId::SYSTEM {
+    let Sender { session, visitor } = sender.into();
+    if session == SessionId::SYSTEM && visitor.is_none() {
         return Ok(None);
     }
-    let row: Option<SessionRow> = store::get_often(rows, &keys::session(session))?;
-    actor(rows, &row.ok_or(Refusal::SessionExpired(session))?)
+    match (
+        store::get_often::<SessionRow, _>(rows, &keys::session(session))?,
+        visitor,
+    ) {
+        (Some(_), Some(token)) => tokens::visitor(rows, token),
+        // Even a cluster without users has the anonymous one.
+        (Some(row), None) if counters.next_user.0 != FIRST_USER || row.user == Some(UserId::ANONYMOUS) => {
+            tokens::actor(rows, &row)
+        }
+        (_, None) if counters.next_user.0 == FIRST_USER => Ok(None),
+        _ => Err(Refusal::SessionExpired(session).into()),
+    }
 }
 
 /// The key with which storage nodes check capabilities. `None`: there are no users yet.
@@ -88,15 +115,37 @@ pub(super) fn add<S: Rows + ?Sized>(
     if find_caller(rows, hasher, &user.name)?.is_some() {
         return Err(Refusal::UserExists(&user.name).into());
     }
+    let id = insert(rows, counters, hasher, user)?;
+    offer_secret(rows, secret, now)?;
+    raise_epoch(counters);
+    Ok(id)
+}
+
+/// Gives a user with a new name the next number.
+pub(super) fn insert<S: Rows + ?Sized>(
+    rows: &mut Overlay<'_, S>,
+    counters: &mut Counters,
+    hasher: &dyn NameHash,
+    user: &User,
+) -> Result<UserId, StoreError> {
     let id = counters.next_user;
     counters.next_user = UserId(id.0 + 1);
     rows.put(keys::user(id), store::encode(user)?);
     rows.put(name_key(hasher, &user.name), store::encode(&id)?);
-    if rows.get(&keys::SECRET)?.is_none() {
+    Ok(id)
+}
+
+/// Makes this the key of capabilities if there is none yet. Returns whether it has done so.
+pub(super) fn offer_secret<S: Rows + ?Sized>(
+    rows: &mut Overlay<'_, S>,
+    secret: [u8; 32],
+    now: Timestamp,
+) -> Result<bool, StoreError> {
+    let is_first = rows.get(&keys::SECRET)?.is_none();
+    if is_first {
         rows.put(keys::SECRET, store::encode(&SecretRow { secret, since: now })?);
     }
-    raise_epoch(counters);
-    Ok(id)
+    Ok(is_first)
 }
 
 /// Replaces everything about a user but the name.
@@ -127,7 +176,9 @@ pub(super) fn renew_capabilities<S: Rows + ?Sized>(
         counters.capabilities_are_stale = false;
         rows.put(keys::SECRET, store::encode(&SecretRow { since: now, ..row })?);
         raise_epoch(counters);
-        drop_expired(rows, counters, now)?;
+        tokens::drop_expired(rows, counters, now)?;
+    } else if has_indexes(rows)? {
+        tokens::drop_expired(rows, counters, now)?;
     }
     Ok(())
 }
@@ -223,14 +274,17 @@ impl<S: Store> State<S> {
         self.cache.read().counters.next_user.0 != FIRST_USER
     }
 
-    /// Whether capabilities are due to be renewed.
+    /// Whether capabilities are due to be renewed, or the last renewal has left expired tokens.
     pub fn has_old_capabilities(&self, now: Timestamp) -> Result<bool, StoreError> {
         let cache = self.cache.read();
         if cache.counters.next_user.0 == FIRST_USER {
             return Ok(false);
         }
         let row: Option<SecretRow> = store::get(&self.store, &keys::SECRET)?;
-        Ok(row.is_some_and(|row| is_old(&row, now) || cache.counters.capabilities_are_stale))
+        let Some(row) = row else { return Ok(false) };
+        Ok(is_old(&row, now)
+            || cache.counters.capabilities_are_stale
+            || !token_index::expired(&self.store, row.since, 1)?.is_empty())
     }
 
     /// Rises when mounts may have cached more than their users may now see.

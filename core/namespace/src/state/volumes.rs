@@ -4,9 +4,11 @@ use dfs_common::actor::Actor;
 use dfs_common::volume::QUOTAS_TOGETHER;
 use dfs_common::wire::meta::{ChangeRequest, Notices};
 use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceRead, StatFs};
-use dfs_common::{Account, InodeId, Owner, Quota, Role, SessionId, UserId, VolumeId, VolumeInfo};
+use dfs_common::{Account, InodeId, Owner, Quota, Role, SessionId, TokenId, UserId, VolumeId, VolumeInfo};
 
 use super::machine::State;
+use super::rows::PAGE_ROWS;
+use super::users::Sender;
 use crate::access::Checker;
 use crate::name_hash::NameHash;
 use crate::obstacle::OpResult;
@@ -42,29 +44,40 @@ pub(super) fn stat_fs<R: Rows + ?Sized>(
 }
 
 impl<S: Store> State<S> {
+    /// All of them. [`Self::volume_page`] suits any number.
     pub fn volumes(&self) -> Result<Vec<VolumeInfo>, StoreError> {
-        let mut volumes = Vec::new();
-        let (next, recorded) = {
-            let cache = self.cache.read();
-            (cache.counters.next_volume, recorded(&self.store)?)
-        };
-        for id in (VolumeId::FIRST.0..next.0).map(VolumeId) {
-            let (found, usage) = {
-                let _cache = self.cache.read();
-                (existing(&self.store, id)?, usage(&self.store, id)?)
-            };
-            if let Some(row) = found {
-                volumes.push(VolumeInfo {
-                    id,
-                    root: row.root,
-                    path: self.path_of(row.root)?,
-                    limits: row.limits,
-                    usage,
-                    records_opens: recorded.contains(&id),
-                });
-            }
+        let (mut volumes, all) = (
+            Vec::new(),
+            (keys::volume(VolumeId(0)), keys::volume(VolumeId(u32::MAX))),
+        );
+        let mut ids = Vec::new();
+        store::for_each_row(&self.store, all, PAGE_ROWS, |(key, _)| {
+            ids.extend(keys::volume_of(&key));
+            Ok(())
+        })?;
+        for id in ids {
+            volumes.extend(self.volume(id)?);
         }
         Ok(volumes)
+    }
+
+    /// `None`: it is removed, or its directory is in the trash.
+    pub fn volume(&self, id: VolumeId) -> Result<Option<VolumeInfo>, StoreError> {
+        let (row, usage, records_opens) = {
+            let _cache = self.cache.read();
+            let Some(row) = existing(&self.store, id)? else {
+                return Ok(None);
+            };
+            (row, usage(&self.store, id)?, recorded(&self.store)?.contains(&id))
+        };
+        Ok(Some(VolumeInfo {
+            id,
+            root: row.root,
+            path: self.path_of(row.root)?,
+            limits: row.limits,
+            usage,
+            records_opens,
+        }))
     }
 
     /// The first accounts after `after` that have limits or files in the volume.
@@ -103,7 +116,11 @@ impl<S: Store> State<S> {
     }
 
     /// Whether an inode that this change makes in the directory would exceed a limit now.
-    pub fn has_no_inode_left(&self, directory: InodeId, change: &ChangeRequest) -> Result<bool, StoreError> {
+    pub fn has_no_inode_left(
+        &self,
+        directory: InodeId,
+        (change, visitor): (&ChangeRequest, Option<TokenId>),
+    ) -> Result<bool, StoreError> {
         const SET_GID: u32 = 0o2000;
         let cache = self.cache.read();
         if cache.counters.next_volume == VolumeId::FIRST {
@@ -112,7 +129,8 @@ impl<S: Store> State<S> {
         let Some(row) = InodeRow::get(&self.store, directory)?.filter(|row| row.volume != VolumeId::DEFAULT) else {
             return Ok(false);
         };
-        let caller = match super::users::user_of(&self.store, &cache.counters, change.session) {
+        let session = change.session;
+        let caller = match super::users::user_of(&self.store, &cache.counters, Sender { session, visitor }) {
             Ok(Some((_, actor))) => actor.caller(change.caller),
             _ => change.caller,
         };

@@ -27,8 +27,12 @@
 //! | `m` 0x15 | the next snapshot's number, and the revision of their list |
 //! | `m` 0x16 | schedules of snapshots, the state of backups, and that of a standby |
 //! | `m` 0x17 | the rate limits of gateways |
-//! | `m` 0x18 to 0x1c | see their constants |
+//! | `m` 0x18 to 0x1e | see their constants |
 //! | `J` id(16) | how the holder of that token proves it to a gateway |
+//! | `K` attribute user(8) | empty: that user has it; see `state/user_index.rs` |
+//! | `L` class id(16) | that token is in it; see `state/token_index.rs` |
+//! | `G` volume(8) span(8) | how many files of the volume have an inode number in that span |
+//! | `X` volume(8) | empty: the volume has ended, and the key servers still have its keys |
 //! | `Z` snapshot(8) | a snapshot |
 //! | `S` volume(4) key snapshot(4) | the row with that key as the snapshot has it, if any |
 //! | `U` snapshot(4) key | empty: there is such a saved row |
@@ -120,6 +124,10 @@ pub const GATEWAYS: [u8; 2] = [b'm', 0x1b];
 
 /// The removals of trees that run, and the last ones that have ended.
 pub const REMOVALS: [u8; 2] = [b'm', 0x1c];
+/// The first volume whose files are indexed. With this row, users and tokens are indexed too.
+pub const INDEXED: [u8; 2] = [b'm', 0x1d];
+/// The highest uid that a user has had, apart from very large ones.
+pub const HIGHEST_UID: [u8; 2] = [b'm', 0x1e];
 /// Sorts after every key.
 pub const END: [u8; 1] = [0xff];
 
@@ -195,6 +203,19 @@ pub fn kek_floor(volume: VolumeId) -> Vec<u8> {
 
 pub fn kek_highest(volume: VolumeId) -> Vec<u8> {
     key(b'Y', volume.0.into())
+}
+
+pub fn file_span(volume: VolumeId, span: u64) -> Vec<u8> {
+    pair(b'G', volume.0.into(), span)
+}
+
+pub fn ended_volume(volume: VolumeId) -> Vec<u8> {
+    key(b'X', volume.0.into())
+}
+
+/// The volume in a key that begins with one.
+pub fn volume_of(key: &[u8]) -> Option<VolumeId> {
+    u32::try_from(first_id(key)?).ok().map(VolumeId)
 }
 
 pub fn outcome(id: UpdateId) -> Vec<u8> {
@@ -353,8 +374,11 @@ pub fn token(id: TokenId) -> Vec<u8> {
     [&[b'j'][..], &id.0].concat()
 }
 
+/// How the keys of all proofs begin.
+pub const PROOFS: [u8; 1] = [b'J'];
+
 pub fn proof(id: TokenId) -> Vec<u8> {
-    [&[b'J'][..], &id.0].concat()
+    [&PROOFS[..], &id.0].concat()
 }
 
 /// All tokens.

@@ -6,6 +6,7 @@
 //! either all rows of a batch are there or none, and no batch is there without the ones before it.
 //! [`keys`] defines the keys of all rows.
 
+mod index;
 mod key;
 pub mod keys;
 mod map;
@@ -14,6 +15,7 @@ mod overlay;
 mod typed;
 mod value;
 
+pub(crate) use index::{ids_under, whole_id, with_prefix};
 pub use key::Key;
 pub use map::{Batch, Row, Rows, Spill, Store, StoreError};
 pub use memory::MemoryStore;

@@ -9,7 +9,8 @@ use dfs_common::wire::lease::{LeasedAnswer, LeasedRequest};
 use dfs_common::wire::meta::{ChangeRequest, MetaRequest, MetaResponse, Shown};
 use dfs_common::wire::namespace::{Attributes, Caller, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead};
 use dfs_common::wire::transaction::Content;
-use dfs_common::{ErrorCode, Hold, HoldEpoch, Result, SessionId};
+use dfs_common::wire::visit::{Visit, VisitRequest};
+use dfs_common::{ErrorCode, Hold, HoldEpoch, Result, SessionId, TokenId};
 use dfs_lease::ChangeOutcome;
 use dfs_net::BoxFuture;
 use tokio::time::Instant;
@@ -37,8 +38,9 @@ const KEY_RETRIES: u32 = 4;
 pub(crate) enum Route {
     /// Under a hold if possible, and with leases on what it changes.
     Any,
-    /// At once, and without leases, which a commit would only have to recall.
-    Unleased,
+    /// At once, and without leases, which a commit would only have to recall. With a token, for
+    /// that caller of a gateway.
+    Unleased(Option<TokenId>),
 }
 
 impl Session {
@@ -60,7 +62,7 @@ impl Session {
         Box::pin(async move {
             let send = |op| match route {
                 Route::Any => self.change_within(None, caller, op, deadline),
-                Route::Unleased => Box::pin(self.change_unleased(caller, op, deadline)),
+                Route::Unleased(visitor) => Box::pin(self.change_unleased((caller, visitor), op, deadline)),
             };
             if let Some((inode, _)) = op.new_key() {
                 for _ in 0..KEY_RETRIES {
@@ -75,7 +77,11 @@ impl Session {
                         }
                         _ => return outcome,
                     }
-                    let directory = self.ask(NamespaceRead::GetAttributes { inode }, deadline).await?;
+                    let read = NamespaceRead::GetAttributes { inode };
+                    let directory = match route {
+                        Route::Unleased(Some(token)) => self.ask_for(token, read, deadline).await?,
+                        _ => self.ask(read, deadline).await?,
+                    };
                     if let NamespaceAnswer::Attributes(attributes) = directory {
                         self.keys.note_volume(&attributes);
                     }
@@ -218,7 +224,7 @@ impl Session {
     /// of it, like everybody else's.
     pub(crate) fn change_unleased(
         &self,
-        caller: Caller,
+        (caller, visitor): (Caller, Option<TokenId>),
         mut op: NamespaceOp,
         deadline: Instant,
     ) -> BoxFuture<'_, Result<NamespaceChange>> {
@@ -230,7 +236,15 @@ impl Session {
                 if let Some((directory, key)) = op.new_key() {
                     *key = self.keys.for_unnumbered(session, directory)?;
                 }
-                let request = MetaRequest::Change(self.request(&turn, caller, &op, (None, None)));
+                let change = self.request(&turn, caller, &op, (None, None));
+                let request = match visitor {
+                    Some(token) => MetaRequest::Visit(Box::new(Visit {
+                        session,
+                        token,
+                        request: VisitRequest::Change(change),
+                    })),
+                    None => MetaRequest::Change(change),
+                };
                 let answer = self
                     .leader
                     .ask_noting_repeats(&request, deadline, Duration::ZERO, &|| describe(&op))

@@ -26,6 +26,8 @@ pub(crate) struct Introduction {
     pub(crate) is_user: bool,
     /// A gateway acts for the holder of this token.
     pub(crate) visitor: Option<TokenId>,
+    /// A gateway acts for many callers in this session.
+    pub(crate) is_shared: bool,
 }
 
 /// One session, from its opening to its expiry.

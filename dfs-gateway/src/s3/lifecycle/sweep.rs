@@ -225,7 +225,7 @@ impl Scan<'_> {
         }
         let root = Bucket {
             store: Arc::clone(store),
-            visitor: edge.visitor(&identity).await.or_s3()?,
+            visitor: edge.caller(&identity, crate::edge::Work::Usual).await.or_s3()?,
             inode: store.settings.root,
         };
         let bucket = root.open(&self.target.name).await?;

@@ -16,6 +16,8 @@ struct Bucket {
     /// In thousandths of a request.
     level: u64,
     at_ms: u64,
+    /// From then on it is like a new one, and is forgotten.
+    full_at_ms: u64,
 }
 
 #[derive(Debug, Default)]
@@ -57,7 +59,7 @@ impl Gateways {
     }
 
     pub(crate) fn report(&mut self, now_ms: u64, name: String) {
-        self.buckets.retain(|_, bucket| now_ms < bucket.at_ms + FORGOTTEN_MS);
+        self.buckets.retain(|_, bucket| now_ms < bucket.full_at_ms);
         if self.silences.len() < GATEWAYS_MAX || self.silences.contains_key(&name) {
             self.silences.insert(
                 name,
@@ -96,6 +98,7 @@ impl Gateways {
         let bucket = self.buckets.entry(user).or_insert(Bucket {
             level: full,
             at_ms: now_ms,
+            full_at_ms: now_ms,
         });
         let level = bucket
             .level
@@ -103,9 +106,11 @@ impl Gateways {
             .min(full);
         let wanted = (per_ms * LOAN_MS / 1_000).clamp(1, u64::from(burst.max(1)));
         let requests = wanted.min(level / 1_000);
+        let left = level - requests * 1_000;
         *bucket = Bucket {
-            level: level - requests * 1_000,
+            level: left,
             at_ms: now_ms,
+            full_at_ms: now_ms + (full - left).div_ceil(per_ms).min(FORGOTTEN_MS),
         };
         let retry_ms = if requests == 0 {
             (wanted * 1_000 - level).div_ceil(per_ms)
@@ -137,5 +142,16 @@ mod tests {
             assert!((1_095..=1_100).contains(&flood), "{flood}");
             assert_eq!(lend(10_000, 2), 2);
         }
+    }
+
+    #[test]
+    fn only_buckets_that_are_not_full_are_kept() {
+        let mut gateways = Gateways::default();
+        for user in 0..1_000 {
+            gateways.lend(0, UserId(user), Rate::default());
+        }
+        while gateways.lend(0, UserId(7), Rate::default()).requests > 0 {}
+        gateways.report(500, "gateway".into());
+        assert_eq!(gateways.buckets.keys().collect::<Vec<_>>(), [&UserId(7)]);
     }
 }

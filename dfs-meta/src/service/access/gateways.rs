@@ -45,7 +45,7 @@ pub(crate) fn answer(shared: &Arc<Shared>, request: GatewayRequest) -> BoxFuture
         Ok(MetaResponse::Gateway(match request {
             GatewayRequest::Identify(credential) => GatewayAnswer::Identity(identify(shared, &credential)?),
             GatewayRequest::Borrow(user) => {
-                let rate = shared.state.rate_limits()?.of(&shared.state.enabled_user(user)?);
+                let rate = shared.state.rate_of(&shared.state.enabled_user(user)?)?;
                 GatewayAnswer::Loan(shared.gateways_in(term).lend(now_ms, user, rate))
             }
             GatewayRequest::Report(name) if name.len() > NAME_MAX_BYTES => return Err(ErrorCode::NameTooLong.into()),

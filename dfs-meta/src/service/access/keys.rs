@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::keys::{
-    Announcement, CheckIn, FILE_KEYS_MAX, KeyClaim, KeyEvent, KeyServerAnswer, KeyServerRequest,
+    Announcement, CheckIn, FILE_KEYS_MAX, KeyClaim, KeyEvent, KeyServerAnswer, KeyServerRequest, VOLUMES_TOGETHER,
 };
+use dfs_common::wire::listing::{PrincipalSet, Query};
 use dfs_common::wire::members::Validity;
 use dfs_common::wire::meta::MetaResponse;
 use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceRead};
-use dfs_common::{ErrorCode, InodeId, MetaId, MetaPlace, NodeName, Result, SessionId, UserId, VolumeId};
+use dfs_common::{ErrorCode, InodeId, MetaId, MetaPlace, NodeName, PrincipalName, Result, SessionId, UserId, VolumeId};
 use dfs_namespace::command::{CommandKind, KeyCommand};
 use dfs_namespace::is_denial;
 use dfs_net::BoxFuture;
@@ -19,8 +20,8 @@ use super::tokens;
 use crate::service::ask::Ask;
 use crate::service::cluster::machines;
 use crate::service::files::namespace;
-use crate::service::request_error::RequestError;
-use crate::service::shared::{AppliedState, Shared};
+use crate::service::request_error::{RequestError, check_items};
+use crate::service::shared::Shared;
 
 /// A mount hears of new keys with one keep-alive, and confirms them with the next.
 const USERS_PATIENCE_MS: u64 = 5_000;
@@ -71,13 +72,11 @@ pub(crate) fn answer(
             }
             KeyServerRequest::Retire(nodes) => return machines::retire(shared, server, nodes, time).await.map(done),
             KeyServerRequest::Revoke(name, it) => return machines::revoke(shared, server, (name, it), time).await,
-            KeyServerRequest::Ranges => {
-                shared.consensus.read_barrier().await?;
-                return shared
-                    .blocking(AppliedState::kek_ranges)
-                    .await
-                    .map(KeyServerAnswer::Ranges);
-            }
+            KeyServerRequest::Ranges => return ranges(shared, VolumeId(0), VOLUMES_TOGETHER).await,
+            KeyServerRequest::RangesFrom { first, limit } => return ranges(shared, first, limit as usize).await,
+            KeyServerRequest::EndedVolumes => return ended(shared).await,
+            KeyServerRequest::ForgetVolumes(volumes) => forget(shared, volumes)?,
+            KeyServerRequest::Person(name) => return person(shared, name).await,
             KeyServerRequest::Issue(name) => {
                 shared.consensus.read_barrier().await?;
                 return shared.state.issue_of(name).map(KeyServerAnswer::Issue);
@@ -135,18 +134,40 @@ pub(crate) fn answer(
     })
 }
 
+async fn ranges(shared: &Shared, first: VolumeId, limit: usize) -> Result<KeyServerAnswer> {
+    shared.consensus.read_barrier().await?;
+    let ranges = shared.blocking(move |state| state.kek_ranges(first, limit)).await?;
+    Ok(KeyServerAnswer::Ranges(ranges))
+}
+
+async fn ended(shared: &Shared) -> Result<KeyServerAnswer> {
+    shared.consensus.read_barrier().await?;
+    shared.check_indexes()?;
+    Ok(KeyServerAnswer::EndedVolumes(shared.state.ended_volumes()?))
+}
+
+fn forget(shared: &Shared, volumes: Vec<VolumeId>) -> Result<CommandKind> {
+    shared.check_indexes()?;
+    check_items("volumes", volumes.len(), VOLUMES_TOGETHER)?;
+    Ok(CommandKind::Keys(KeyCommand::Forget(volumes)))
+}
+
+async fn person(shared: &Shared, name: PrincipalName) -> Result<KeyServerAnswer> {
+    shared.consensus.read_barrier().await?;
+    let mut found = shared
+        .state
+        .principal_page(&Query::of(PrincipalSet::Named(name)))?
+        .entries;
+    let person = found.pop().filter(|it| PrincipalSet::People.contains(it));
+    Ok(KeyServerAnswer::Person(person.map(|it| it.id)))
+}
+
 async fn check_in(shared: &Shared, server: NodeName, mut said: CheckIn, time: Duration) -> Result<KeyServerAnswer> {
     let now = (shared.consensus.leadership().borrow().term, shared.clock.now());
     let clock_ahead_ns = said.clock.nanos.saturating_sub(shared.clock.command_time().nanos);
     // A volume that was removed does not miss its keys.
-    if let Some(lost) = said
-        .report
-        .lost
-        .as_mut()
-        .filter(|lost| lost.values().any(|files| *files == Some(0)))
-    {
-        let volumes = shared.blocking(AppliedState::volumes).await?;
-        let exists = |id: VolumeId| id == VolumeId::DEFAULT || volumes.iter().any(|volume| volume.id == id);
+    if let Some(lost) = &mut said.report.lost {
+        let exists = |id: VolumeId| id == VolumeId::DEFAULT || !matches!(shared.state.volume(id), Ok(None));
         lost.retain(|&id, files| *files != Some(0) || exists(id));
     }
     shared

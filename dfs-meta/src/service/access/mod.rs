@@ -7,6 +7,7 @@ pub(crate) mod expiring;
 pub(crate) mod gateways;
 pub(crate) mod key_reports;
 pub(crate) mod keys;
+pub(super) mod listing;
 pub(super) mod standby;
 pub(crate) mod tokens;
 pub(crate) mod users;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use dfs_common::wire::lease::{LeasedRequest, RecallQuestion, Recalls};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update};
 use dfs_common::wire::namespace::NamespaceOp;
+use dfs_common::wire::visit::VisitRequest;
 use dfs_common::{NodeName, Result, Role};
 
 use crate::service::shared::Shared;
@@ -19,16 +20,22 @@ fn is_read_only(shared: &Shared, peer: NodeName) -> bool {
     peer.role != Role::Admin && shared.state.is_standby()
 }
 
+fn changes_files(op: &NamespaceOp) -> bool {
+    match op {
+        NamespaceOp::Lock { .. }
+        | NamespaceOp::Unlock { .. }
+        | NamespaceOp::ReturnLocks { .. }
+        | NamespaceOp::ReturnHolds { .. } => false,
+        NamespaceOp::Atomic(atomic) => !atomic.steps.is_empty(),
+        _ => true,
+    }
+}
+
 pub(crate) fn check(shared: &Shared, peer: NodeName, request: &MetaRequest) -> Result<()> {
     let changes = match request {
-        MetaRequest::Change(change) | MetaRequest::Leased(LeasedRequest::Change(change)) => {
-            !matches!(
-                change.op,
-                NamespaceOp::Lock { .. }
-                    | NamespaceOp::Unlock { .. }
-                    | NamespaceOp::ReturnLocks { .. }
-                    | NamespaceOp::ReturnHolds { .. }
-            ) && !matches!(&change.op, NamespaceOp::Atomic(atomic) if atomic.steps.is_empty())
+        MetaRequest::Change(change) | MetaRequest::Leased(LeasedRequest::Change(change)) => changes_files(&change.op),
+        MetaRequest::Visit(visit) => {
+            matches!(&visit.request, VisitRequest::Change(change) if changes_files(&change.op))
         }
         MetaRequest::WriteLease(request) => !request.wanted.is_empty(),
         MetaRequest::Changes(_) | MetaRequest::Hold(_) => true,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::callback::CallbackKind;
+use dfs_common::wire::import::{IMPORTED_MAX, ImportedUser};
 use dfs_common::wire::lease::LeasedRequest;
 use dfs_common::wire::meta::{AllowanceRequest, MetaRequest, MetaResponse, Once, Update};
 use dfs_common::{Capability, ErrorCode, Hold, InodeId, NodeName, PrincipalChange, Result, SessionId, UserId};
@@ -20,7 +21,7 @@ use crate::service::files::volumes;
 use crate::service::grants::caching::check_count;
 use crate::service::grants::held_changes;
 use crate::service::properties::properties;
-use crate::service::request_error::RequestError;
+use crate::service::request_error::{RequestError, check_items};
 use crate::service::requester::Requester;
 use crate::service::shared::{AppliedState, Shared, unexpected};
 
@@ -248,6 +249,27 @@ pub(crate) async fn change(
         end_sessions(shared, until).await?;
     }
     Ok(MetaResponse::Administered)
+}
+
+pub(crate) async fn import(
+    shared: &Shared,
+    by: Requester,
+    users: Vec<ImportedUser>,
+    time: Duration,
+) -> Result<MetaResponse> {
+    check_items("users", users.len(), IMPORTED_MAX)?;
+    shared.check_indexes()?;
+    if !shared.state.has_outcome(by.id)? {
+        shared.check_room()?;
+    }
+    let secret = shared.secret(by.id)?;
+    match shared
+        .propose(by.once(CommandKind::ImportUsers { users, secret }), time)
+        .await?
+    {
+        Outcome::Imported(outcome) => Ok(MetaResponse::Imported(outcome)),
+        other => Err(unexpected(&other)),
+    }
 }
 
 /// Ends the sessions that may do nothing any more, of disabled users and of tokens that have ended.

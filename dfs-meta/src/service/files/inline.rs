@@ -11,6 +11,7 @@ use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceRead, St
 use dfs_common::wire::transaction::TransactionAnswer;
 use dfs_common::{ErrorCode, InodeId, NodeName, Result, SessionId, UserId, ValidName, VolumeId};
 use dfs_namespace::command::Open;
+use dfs_namespace::state::Sender;
 use dfs_net::BoxFuture;
 use tokio::time::Instant;
 
@@ -48,7 +49,14 @@ pub(crate) fn answer(
                 InlineAnswer::Block(block)
             }
             InlineRequest::Lookup { parent, name, xattr } => {
-                return lookup(shared, session, NamespaceRead::Lookup { parent, name }, xattr, time).await;
+                return lookup(
+                    shared,
+                    session.into(),
+                    NamespaceRead::Lookup { parent, name },
+                    xattr,
+                    time,
+                )
+                .await;
             }
             InlineRequest::Files { claim, names } => {
                 if let Some(claim) = claim {
@@ -79,24 +87,27 @@ fn limit(shared: &Shared, volume: VolumeId) -> Result<u32> {
     Ok(shared.state.inline_limit(volume)?)
 }
 
-async fn lookup(
+pub(super) async fn lookup(
     shared: &Arc<Shared>,
-    session: SessionId,
+    sender: Sender,
     read: NamespaceRead,
     xattr: Vec<u8>,
     time: Duration,
 ) -> Result<MetaResponse> {
-    let reads = Arc::new(vec![read]);
-    let (mut answers, since) = namespace::read_marked(shared, session, &reads, time).await?;
+    let (reads, session) = (Arc::new(vec![read]), sender.session);
+    let (mut answers, since) = namespace::read_marked(shared, sender, &reads, time).await?;
     let answer = answers.first().ok_or(ErrorCode::Internal)?;
-    let grant = shared.grant(session, since, dfs_lease::subjects(&reads[0], answer));
+    let grant = match sender.visitor {
+        None => shared.grant(session, since, dfs_lease::subjects(&reads[0], answer)),
+        Some(_) => None,
+    };
     if let Ok(NamespaceAnswer::Attributes(found)) = answer
         && found.file.is_some()
         && found.rights.is_none_or(|may| may.read)
     {
         let (inode, block) = (found.inode, unopened_block(shared, found));
         let wanted = [NamespaceRead::GetXattr { inode, name: xattr }];
-        if let Ok(values) = shared.state.read(session, &wanted, StatFs::default()) {
+        if let Ok(values) = shared.state.read_for(sender, &wanted, StatFs::default()) {
             shared.denials.reads(session, &wanted, &values);
             answers.extend(values);
             answers.extend(block.map(|it| Ok(NamespaceAnswer::Xattr(it.0))));
@@ -115,7 +126,7 @@ async fn files(
         .into_iter()
         .map(|(parent, name)| NamespaceRead::Lookup { parent, name });
     let time = until.saturating_duration_since(Instant::now());
-    let (answers, _) = namespace::read_marked(shared, session, &Arc::new(lookups.collect()), time).await?;
+    let (answers, _) = namespace::read_marked(shared, session.into(), &Arc::new(lookups.collect()), time).await?;
     let found = |answer: Result<NamespaceAnswer>| match answer? {
         NamespaceAnswer::Attributes(attributes) => Ok(FoundFile {
             block: unopened_block(shared, &attributes),

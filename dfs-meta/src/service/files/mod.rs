@@ -9,4 +9,5 @@ pub(crate) mod sessions;
 pub(super) mod snapshots;
 pub(crate) mod transactions;
 pub(crate) mod trash;
+pub(super) mod visits;
 pub(crate) mod volumes;

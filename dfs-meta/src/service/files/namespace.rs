@@ -13,6 +13,7 @@ use dfs_common::wire::namespace::{
 use dfs_common::{ErrorCode, Hold, InodeId, Result, SessionId, UserId};
 use dfs_lease::ReadMark;
 use dfs_namespace::Obstacle;
+use dfs_namespace::state::Sender;
 use tokio::time::Instant;
 
 use super::volumes;
@@ -46,16 +47,21 @@ dfs_common::error_code!(Refusal {
     Reads => InvalidArgument,
 });
 
-async fn make(shared: &Arc<Shared>, mut change: ChangeRequest, time: Duration) -> Result<ChangeOutcome> {
-    // A repeated request gets the answer of the change that was already made, even on a full disk.
+/// A repeated request gets the answer of the change that was already made, even on a full disk.
+pub(super) fn check_room(shared: &Shared, change: &ChangeRequest) -> Result<()> {
     if change.op.takes_room()
         && let Err(refused) = shared.check_room()
         && !shared.state.is_answered(change.session, change.sequence)?
     {
         return Err(refused);
     }
+    Ok(())
+}
+
+async fn make(shared: &Arc<Shared>, mut change: ChangeRequest, time: Duration) -> Result<ChangeOutcome> {
+    check_room(shared, &change)?;
     if let NamespaceOp::Atomic(atomic) = &change.op {
-        let commit = super::transactions::commit(shared, &change, atomic, Instant::now() + time);
+        let commit = super::transactions::commit(shared, (&change, None), atomic, Instant::now() + time);
         return Box::pin(commit).await;
     }
     if let NamespaceOp::SetAccess {
@@ -90,7 +96,7 @@ async fn make(shared: &Arc<Shared>, mut change: ChangeRequest, time: Duration) -
         shared.check_inline_files()?;
     }
     shared.prepare_hold(&mut change)?;
-    volumes::await_inode(shared, &change, time).await?;
+    volumes::await_inode(shared, (&change, None), time).await?;
     let (session, epoch) = (change.session, change.hold);
     let returned = match &change.op {
         NamespaceOp::ReturnHolds { inodes, .. } => Some(inodes.clone()),
@@ -194,7 +200,7 @@ pub(crate) async fn awaited_lock(shared: &Arc<Shared>, awaited: &AwaitedLock, ti
         inode: awaited.inode,
         lock: awaited.lock,
     };
-    let (mut answers, _) = read_marked(shared, session, &Arc::new(vec![test]), time).await?;
+    let (mut answers, _) = read_marked(shared, session.into(), &Arc::new(vec![test]), time).await?;
     let Some(NamespaceAnswer::Lock(held)) = answers.pop().transpose()? else {
         return Err(ErrorCode::Internal.into());
     };
@@ -224,7 +230,7 @@ pub(crate) async fn leased(shared: &Arc<Shared>, request: LeasedRequest, time: D
     let answer = match request {
         LeasedRequest::Read { session, reads } => {
             let reads = Arc::new(reads);
-            let (answers, since) = read_marked(shared, session, &reads, time).await?;
+            let (answers, since) = read_marked(shared, session.into(), &reads, time).await?;
             let described = reads.iter().zip(&answers);
             let inodes = described.flat_map(|(read, answer)| dfs_lease::subjects(read, answer));
             let grant = shared.grant(session, since, inodes);
@@ -265,19 +271,19 @@ pub(crate) async fn read(
     reads: Vec<NamespaceRead>,
     time: Duration,
 ) -> Result<MetaResponse> {
-    let (answers, _) = read_marked(shared, session, &Arc::new(reads), time).await?;
+    let (answers, _) = read_marked(shared, session.into(), &Arc::new(reads), time).await?;
     Ok(MetaResponse::Read(answers))
 }
 
 /// Whether these reads may take too long for the thread that answers heartbeats.
-fn is_long(shared: &Shared, session: SessionId, reads: &[NamespaceRead]) -> Result<bool> {
+fn is_long(shared: &Shared, sender: Sender, reads: &[NamespaceRead]) -> Result<bool> {
     if reads.iter().any(NamespaceRead::is_long) {
         return Ok(true);
     }
     if reads.len() <= SHORT_USER_READS_MAX || !shared.state.has_users() {
         return Ok(false);
     }
-    Ok(shared.state.owner_of(session)?.and_then(UserId::of).is_some())
+    Ok(sender.visitor.is_some() || shared.state.owner_of(sender.session)?.and_then(UserId::of).is_some())
 }
 
 /// The attributes in an answer.
@@ -293,14 +299,14 @@ fn described(answer: &NamespaceAnswer) -> impl Iterator<Item = &Attributes> {
 /// Answers questions from one state. The mark is for leases on what the answers describe.
 pub(super) async fn read_marked(
     shared: &Arc<Shared>,
-    session: SessionId,
+    sender: Sender,
     reads: &Arc<Vec<NamespaceRead>>,
     time: Duration,
 ) -> Result<(Vec<Result<NamespaceAnswer>>, ReadMark)> {
     if reads.len() > READS_MAX {
         return Err(Refusal::Reads(reads.len()).into());
     }
-    let is_long = is_long(shared, session, reads)?;
+    let (is_long, session) = (is_long(shared, sender, reads)?, sender.session);
     let until = Instant::now() + time;
     let mut claims = Vec::new();
     loop {
@@ -312,10 +318,10 @@ pub(super) async fn read_marked(
         let answers = if is_long {
             let reads = Arc::clone(reads);
             shared
-                .blocking(move |state| Result::<_>::Ok(state.read(session, &reads, usage)))
+                .blocking(move |state| Result::<_>::Ok(state.read_for(sender, &reads, usage)))
                 .await?
         } else {
-            shared.state.read(session, reads, usage)
+            shared.state.read_for(sender, reads, usage)
         };
         match answers {
             Ok(mut answers) => {

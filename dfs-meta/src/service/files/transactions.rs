@@ -9,7 +9,7 @@ use dfs_common::wire::transaction::{
     Atomic, CLAIM_EVERY_MS, COMMIT_MAX_BYTES, Claim, Content, Guard, LABEL_MAX_BYTES, LOCKS_MAX, LockName,
     TransactionAnswer, TransactionId, TransactionRequest,
 };
-use dfs_common::{ErrorCode, InodeId, Result, SessionId, codec};
+use dfs_common::{ErrorCode, InodeId, Result, SessionId, TokenId, codec};
 use dfs_lease::Access;
 use dfs_namespace::command::{CommandKind, Outcome};
 use dfs_namespace::is_denial;
@@ -26,7 +26,7 @@ const SHORT_MAX: usize = 32;
 /// A refusal goes through the log too, because an earlier copy of the request may have succeeded.
 pub(super) async fn commit(
     shared: &Arc<Shared>,
-    change: &ChangeRequest,
+    (change, visitor): (&ChangeRequest, Option<TokenId>),
     atomic: &Atomic,
     until: Instant,
 ) -> Result<ChangeOutcome> {
@@ -41,7 +41,7 @@ pub(super) async fn commit(
     });
     let read: Vec<InodeId> = read.collect();
     while Instant::now() < until {
-        let claimed = rehearse(shared, change, atomic, until).await?;
+        let claimed = rehearse(shared, (change, visitor), atomic, until).await?;
         // What mounts have written to these files and not yet reported must fail the guards.
         let _read = match claimed {
             Some(_) => shared.claim_written(SessionId::SYSTEM, read.clone(), until).await?,
@@ -63,7 +63,11 @@ pub(super) async fn commit(
             shown: None,
             ..*change
         };
-        match claim.propose(CommandKind::CheckedChange(request), until).await?.0 {
+        let command = match visitor {
+            Some(token) => CommandKind::VisitorChange(token, request),
+            None => CommandKind::CheckedChange(request),
+        };
+        match claim.propose(command, until).await?.0 {
             Outcome::Obstructed(obstacle) => shared.clear(obstacle, until).await?,
             Outcome::Change(Err(error)) if error.code == ErrorCode::Overloaded => {}
             Outcome::Change(outcome) => {
@@ -100,18 +104,18 @@ fn inode_in_volume(atomic: &Atomic) -> InodeId {
 
 async fn rehearse(
     shared: &Arc<Shared>,
-    change: &ChangeRequest,
+    (change, visitor): (&ChangeRequest, Option<TokenId>),
     atomic: &Atomic,
     until: Instant,
 ) -> Result<Option<Vec<InodeId>>> {
     loop {
         let now = shared.clock.command_time();
         let outcome = if atomic.guards.len() + atomic.steps.len() <= SHORT_MAX {
-            shared.state.rehearse(change, atomic, now)
+            shared.state.rehearse((change, visitor), atomic, now)
         } else {
             let (change, atomic) = (change.clone(), atomic.clone());
             shared
-                .blocking(move |state| Result::<_>::Ok(state.rehearse(&change, &atomic, now)))
+                .blocking(move |state| Result::<_>::Ok(state.rehearse((&change, visitor), &atomic, now)))
                 .await?
         };
         match outcome {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use dfs_common::wire::lease::{ROOM_PATIENCE, ROOM_PAUSE};
 use dfs_common::wire::meta::{AllowanceRequest, ChangeRequest, MetaResponse};
 use dfs_common::wire::namespace::NamespaceOp;
-use dfs_common::{Account, ErrorCode, InodeId, NodeName, Result, SessionId, VolumeChange, VolumeId};
+use dfs_common::{Account, ErrorCode, InodeId, NodeName, Result, SessionId, TokenId, VolumeChange, VolumeId};
 use dfs_namespace::command::{CommandKind, Open, Outcome};
 use tokio::time::Instant;
 use tracing::info;
@@ -57,7 +57,11 @@ pub(crate) async fn allow(
 
 /// Waits for a moment if a change would exceed the number of inodes that its volume or owner may
 /// have. Removed files count until their chunks are gone.
-pub(crate) async fn await_inode(shared: &Shared, change: &ChangeRequest, time: Duration) -> Result<()> {
+pub(crate) async fn await_inode(
+    shared: &Shared,
+    (change, visitor): (&ChangeRequest, Option<TokenId>),
+    time: Duration,
+) -> Result<()> {
     let (NamespaceOp::Create { parent, .. }
     | NamespaceOp::CreateUnnamed { parent, .. }
     | NamespaceOp::Mkdir { parent, .. }
@@ -68,7 +72,9 @@ pub(crate) async fn await_inode(shared: &Shared, change: &ChangeRequest, time: D
     };
     // After 700 ms the mount would ask again, and wait a second time.
     let until = Instant::now() + time.min(ROOM_PATIENCE * 2 / 3);
-    while shared.state.has_no_inode_left(parent, change)? && Instant::now() < until && shared.state.counts().orphans > 0
+    while shared.state.has_no_inode_left(parent, (change, visitor))?
+        && Instant::now() < until
+        && shared.state.counts().orphans > 0
     {
         let volume = shared.state.volume_of(parent)?.unwrap_or(VolumeId::DEFAULT);
         recall_room(shared, volume)?;

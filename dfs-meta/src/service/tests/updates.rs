@@ -48,8 +48,9 @@ const fn kind(update: &Update) -> usize {
         Update::SetRate(..) => 24,
         Update::Finalize(_) => 25,
         Update::Removal(..) => 26,
+        Update::ImportUsers(_) => 27,
         // It freezes the state for good, so it has a test of its own.
-        Update::Convert => 27,
+        Update::Convert => 28,
     }
 }
 
@@ -222,6 +223,12 @@ impl Sent<'_> {
         self.done(Update::SetRate(Limited::Everybody, Some(Rate::Unlimited)))
             .await;
         self.done(Update::SetRate(Limited::Everybody, None)).await;
+        let carol = dfs_common::wire::import::ImportedUser::named("carol".parse().unwrap());
+        let imported = self.send(ADMIN, Update::ImportUsers(vec![carol])).await;
+        assert!(
+            matches!(&imported, MetaResponse::Imported(it) if it.added == 1),
+            "{imported:?}"
+        );
     }
 
     async fn users(&mut self, inode: InodeId) {
@@ -344,7 +351,7 @@ async fn copies_of_every_update_change_nothing_more() {
         sent.send(CLIENT, open()).await;
         sent.gateways().await;
         sent.send(ADMIN, Update::Removal(inode, RemovalAction::Start)).await;
-        assert_eq!(sent.kinds, (0..27).collect());
+        assert_eq!(sent.kinds, (0..28).collect());
 
         Box::pin(sent.repeat_all()).await;
     };

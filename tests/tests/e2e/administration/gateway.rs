@@ -43,3 +43,8 @@ fn temporary_credentials_keep_to_their_limits() {
 fn lifecycle_rules_expire_objects_and_uploads() {
     script(&DevCluster::up(), "gateway/lifecycle");
 }
+
+#[test]
+fn many_users_share_a_session_and_keep_their_own_rights() {
+    script(&DevCluster::up(), "gateway/many-users");
+}

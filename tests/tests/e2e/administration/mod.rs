@@ -17,6 +17,7 @@ mod paths;
 mod repeated_copies;
 mod snapshots;
 mod snapshots_at_length;
+mod tables;
 mod text;
 mod transactions;
 

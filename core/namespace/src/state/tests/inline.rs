@@ -464,7 +464,7 @@ fn a_rehearsal_names_exactly_the_inodes_that_the_commit_changes() {
 
 fn rehearse(bench: &mut Bench, atomic: &Atomic) -> Option<Vec<InodeId>> {
     let request = bench.request(NamespaceOp::Atomic(atomic.clone().into()));
-    bench.state.rehearse(&request, atomic, bench.now()).unwrap()
+    bench.state.rehearse((&request, None), atomic, bench.now()).unwrap()
 }
 
 #[test]

@@ -20,6 +20,13 @@ fn set(bench: &mut Bench, directory: InodeId, bytes: Option<u64>, inodes: Option
     }
 }
 
+/// A new volume at the top, and its directory.
+pub(super) fn add_volume(bench: &mut Bench, name: &str) -> (VolumeId, InodeId) {
+    let directory = bench.mkdir(InodeId::ROOT, name).unwrap().inode;
+    set(bench, directory, None, None).unwrap();
+    (bench.stat(directory).unwrap().volume, directory)
+}
+
 fn allow(
     bench: &mut Bench,
     (session, file): (SessionId, Option<InodeId>),

@@ -1,0 +1,259 @@
+//! Measures a cluster with many users, S3 keys and volumes.
+//!
+//! Every tenth user has a key, and there is a volume with one file for every hundred. Requests are
+//! due at a fixed rate, each with a random key and in a random volume. So at full size hardly any
+//! finds its user in a cache. Latency runs from the moment a request was due.
+//!
+//! `cargo xtask long users [--users N] [--meta 1]`, as root, on an idle machine.
+#![expect(clippy::print_stdout, reason = "a tool that measures")]
+
+mod s3;
+
+use std::io::{BufWriter, Write};
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use clap::Parser;
+use dfs_client::AdminClient;
+use dfs_client::fs::FileSystem;
+use dfs_common::{Permissions, VolumeChange, VolumeId, VolumeLimits};
+use dfs_crypto::Credentials;
+use dfs_tests::meters::Process;
+use dfs_tests::process::dfs_binary;
+use dfs_tests::{DevCluster, shell};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use self::s3::{Gateway, Key};
+
+/// The allocator that `dfs` uses too.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+const CONTENT: [u8; 1024] = [7; 1024];
+/// Calls at a time while the cluster is filled or emptied.
+const TOGETHER: usize = 64;
+/// Requests in progress. Later ones wait, which counts as their latency.
+const REQUESTS_MAX: usize = 256;
+const P99_MAX: Duration = Duration::from_millis(50);
+const MEMORY_MAX_MIB: u64 = 2_048;
+
+/// Fills a cluster with users, keys and volumes, and measures it. Needs root.
+#[derive(Clone, Parser)]
+struct Options {
+    #[arg(long, default_value_t = 10_000_000, value_parser = clap::value_parser!(u32).range(1_000..))]
+    users: u32,
+    /// Metadata servers.
+    #[arg(long, default_value_t = 3)]
+    meta: u32,
+    /// Requests a second; several rates are run in turn. Every tenth is a PUT.
+    #[arg(long, default_value = "1000", value_delimiter = ',', value_parser = clap::value_parser!(u32).range(1..))]
+    rate: Vec<u32>,
+    #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u32).range(1..=600))]
+    seconds: u32,
+}
+
+struct Run {
+    cluster: DevCluster,
+    admin: AdminClient,
+    dfs: FileSystem,
+    gateway: String,
+    users: u32,
+    volumes: u32,
+}
+
+/// The result of `work` for each number below `count`.
+async fn each<T>(count: u32, work: impl AsyncFn(u32) -> Result<T>) -> Result<Vec<T>> {
+    stream::iter(0..count)
+        .map(|number| work(number))
+        .buffered(TOGETHER)
+        .try_collect()
+        .await
+}
+
+fn random(below: usize) -> usize {
+    use std::hash::{BuildHasher, RandomState};
+    RandomState::new().hash_one(()) as usize % below
+}
+
+impl Run {
+    /// Prints a step's time, and the most that a server of each role has used so far.
+    fn report(&self, what: &str, began: Instant) -> Result<u64> {
+        let (took, mut peaks) = (began.elapsed(), std::collections::BTreeMap::new());
+        for process in Process::list(&self.cluster)? {
+            let kib = shell(&format!("awk '/VmHWM/ {{print $2}}' /proc/{}/status", process.pid));
+            let peak: &mut u64 = peaks.entry(process.role).or_default();
+            *peak = (kib.trim().parse::<u64>()? >> 10).max(*peak);
+        }
+        let data = self.cluster.data.join("nodes/meta-1/data");
+        let disk = shell(&format!("(du -sm {} 2>/dev/null || true) | cut -f1", data.display()));
+        println!(
+            "{what}: {took:.1?}; peak MiB {peaks:?}; meta-1 has {} MiB on disk",
+            disk.trim()
+        );
+        Ok(peaks.into_values().max().unwrap_or(0))
+    }
+
+    fn import(&self) -> Result<()> {
+        let mut command = Command::new(dfs_binary());
+        command
+            .args(["user", "import", "-", "--cluster"])
+            .arg(self.cluster.config());
+        let mut import = command.stdin(Stdio::piped()).spawn()?;
+        let mut rows = BufWriter::new(import.stdin.take().context("no pipe")?);
+        writeln!(rows, "name,roles")?;
+        (0..self.users).try_for_each(|number| writeln!(rows, "user{number},analyst"))?;
+        drop(rows.into_inner()?);
+        ensure!(import.wait()?.success(), "the import has failed");
+        Ok(())
+    }
+
+    async fn add_key(&self, number: u32) -> Result<Key> {
+        let name = format!("user{}", number * 10).parse()?;
+        Ok(self.admin.add_s3_key(name, Permissions::ALL, None).await?)
+    }
+
+    async fn add_volume(&self, number: u32) -> Result<()> {
+        let path = format!("volume-{number}");
+        self.dfs.create_dir(&path).await?;
+        self.dfs.set_mode(&path, 0o1777).await?;
+        let inode = self.dfs.metadata(&path).await?.inode;
+        self.dfs
+            .client()
+            .fsync_directory(&self.dfs.client().open_directory(inode))
+            .await?;
+        let limits = VolumeLimits {
+            bytes: Some(1 << 30),
+            inodes: None,
+        };
+        self.admin.set_volume(inode, VolumeChange::Limits(limits)).await?;
+        Ok(self.dfs.write(format!("{path}/file"), CONTENT).await?)
+    }
+
+    /// Returns whether every request has succeeded, with a p99 within the target.
+    async fn load(&self, keys: &[Key], rate: u32, seconds: u32) -> Result<bool> {
+        let (gateway, began) = (Arc::new(Gateway::new(&self.gateway)), Instant::now());
+        let (mut calls, mut ended) = (JoinSet::new(), Vec::new());
+        for number in 0..rate * seconds {
+            let due = began + Duration::from_secs(number.into()) / rate;
+            sleep_until(due).await;
+            if calls.len() >= REQUESTS_MAX {
+                ended.extend(calls.join_next().await.transpose()?);
+            }
+            // A cluster that cannot keep up would take much longer.
+            if began.elapsed().as_secs() > u64::from(seconds) {
+                break;
+            }
+            let (gateway, key) = (Arc::clone(&gateway), keys[random(keys.len())].clone());
+            let bucket = format!("/volume-{}", random(self.volumes as usize));
+            calls.spawn(async move {
+                let is_right = if number % 10 == 0 {
+                    let path = format!("{bucket}/{}", key.0);
+                    gateway
+                        .call(&key, ("PUT", &path), &CONTENT)
+                        .await
+                        .is_ok_and(|it| it.0 == 200)
+                } else {
+                    let answer = gateway.call(&key, ("GET", &format!("{bucket}/file")), &[]).await;
+                    answer.is_ok_and(|(status, body)| status == 200 && body == CONTENT)
+                };
+                (due.elapsed(), is_right)
+            });
+        }
+        ended.extend(calls.join_all().await);
+        ended.sort_unstable();
+        let (count, failed) = (ended.len(), ended.iter().filter(|(_, is_right)| !is_right).count());
+        let [p50, p99, max] = [50, 99, 100].map(|percent| ended[(count - 1) * percent / 100].0);
+        let reached = count as f64 / began.elapsed().as_secs_f64();
+        println!(
+            "{reached:.0} of {rate} requests a second: p50 {p50:.1?}, p99 {p99:.1?}, slowest {max:.1?}; {failed} failed"
+        );
+        Ok(failed == 0 && p99 < P99_MAX)
+    }
+
+    /// How long the first user's key works after the command was started.
+    async fn disable(&self, key: &Key) -> Result<Duration> {
+        let gateway = Gateway::new(&self.gateway);
+        let works = async || anyhow::Ok(gateway.call(key, ("GET", "/volume-0/file"), &[]).await?.0 == 200);
+        // Enough for a session of its own, with caches.
+        for _ in 0..100 {
+            ensure!(works().await?, "a key does not work");
+        }
+        let began = Instant::now();
+        let _ = self
+            .cluster
+            .admin(&["user", "disable", "user0"])
+            .expect_ok("user disable");
+        while works().await? && began.elapsed() < Duration::from_mins(1) {}
+        Ok(began.elapsed())
+    }
+
+    async fn remove_volumes(&self) -> Result<()> {
+        each(self.volumes, async |number| {
+            Ok(self.dfs.remove_dir_all(format!("volume-{number}")).await?)
+        })
+        .await?;
+        self.dfs.sync().await?;
+        let until = Instant::now() + Duration::from_mins(30);
+        loop {
+            let servers = self.admin.key_servers_from(VolumeId::FIRST, 1).await?;
+            if servers
+                .values()
+                .all(|it| it.as_ref().is_ok_and(|it| it.volumes.is_empty()))
+            {
+                ensure!(self.admin.volumes().await?.is_empty(), "volumes are left");
+                return Ok(());
+            }
+            ensure!(Instant::now() < until, "the key servers keep keys of removed volumes");
+            sleep(Duration::from_secs(1)).await;
+        }
+    }
+
+    async fn measure(&self, options: &Options) -> Result<bool> {
+        let began = Instant::now();
+        self.import()?;
+        self.report(&format!("{} users", self.users), began)?;
+        let began = Instant::now();
+        let keys = each(self.users / 10, async |number| self.add_key(number).await).await?;
+        self.report(&format!("{} keys", keys.len()), began)?;
+        let began = Instant::now();
+        each(self.volumes, async |number| self.add_volume(number).await).await?;
+        self.dfs.sync().await?;
+        self.report(&format!("{} volumes", self.volumes), began)?;
+        let mut is_met = true;
+        for &rate in &options.rate {
+            is_met &= self.load(&keys, rate, options.seconds).await?;
+        }
+        let disabled = self.disable(&keys[0]).await?;
+        println!("a disabled user is refused after {disabled:.1?}");
+        let began = Instant::now();
+        self.remove_volumes().await?;
+        let peak = self.report("the volumes and their keys are gone", began)?;
+        Ok(is_met && disabled < Duration::from_secs(1) && peak <= MEMORY_MAX_MIB)
+    }
+}
+
+async fn run(options: &Options) -> Result<bool> {
+    let cluster = DevCluster::up_on_disk_with(&["--gateway", "--meta", &options.meta.to_string()]);
+    let gateway = Process::list(&cluster)?.into_iter().find(|it| it.role == "gateway");
+    let config = dfs_client::config_file::read(&cluster.config())?;
+    let credentials = Credentials::load(&cluster.data.join("admin"))?;
+    let run = Run {
+        admin: AdminClient::connect(config, credentials, Duration::from_mins(1)).await?,
+        dfs: FileSystem::connect(cluster.config()).await?,
+        gateway: gateway.context("no gateway is listed")?.address,
+        users: options.users,
+        volumes: options.users / 100,
+        cluster,
+    };
+    Box::pin(run.measure(options)).await
+}
+
+fn main() -> Result<()> {
+    let is_met = tokio::runtime::Runtime::new()?.block_on(Box::pin(run(&Options::parse())))?;
+    ensure!(is_met, "a target is missed");
+    Ok(())
+}

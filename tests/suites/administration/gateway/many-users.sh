@@ -1,0 +1,59 @@
+#!/usr/bin/env bash
+# More users than a gateway has sessions work at once, each with its own rights, and an identity
+# provider's tokens are accepted as they are.
+# shellcheck source-path=SCRIPTDIR/..
+. "$SCRIPTS/lib/prelude.sh"
+. "$SCRIPTS/lib/gateways.sh"
+
+gateway ONE; dfs s3 limit set unlimited > /dev/null
+{ echo name; seq -f 'u%g' 300; } | dfs user import - > /dev/null
+dfs user subject bob b-17 > /dev/null
+mkdir -m 1777 "$M/open"; dfs volume create "$M/open" > /dev/null
+PYTHONPATH=$SCRIPTS/../mocks PYTHONDONTWRITEBYTECODE=1 boto <<'END'
+import urllib.error
+from issuer import Issuer
+from loopback import Mock
+
+def run(*words): return subprocess.run(words, check=True, stdout=subprocess.PIPE, text=True).stdout
+def call(token, method, key, body=None):
+    request = urllib.request.Request(f"{os.environ['ONE']}/open/{key}", body, {"Authorization": f"Bearer {token}"}, method=method)
+    try:
+        with urllib.request.urlopen(request) as answer: return answer.status, answer.read()
+    except urllib.error.HTTPError as error: return error.code, None
+
+mock = Mock(lambda request: (200, issuer.pages[request.path]))
+issuer = Issuer(mock.url)
+run("dfs", "user", "provider", mock.url)
+names = [f"u{number}" for number in range(1, 301)]
+tokens = {name: issuer.token(f"of-{name}", preferred_username=name) for name in names}
+same(call(issuer.token("b-17"), "PUT", "bob", b"x")[0], 200)
+same(call(issuer.token("of-u1", seconds=99, preferred_username="u1"), "PUT", "early", b"x")[0], 403)
+run("dfs", "user", "provider", mock.url, "--user-claim", "preferred_username")
+for bad in (issuer.token("other", preferred_username="bob"), issuer.token("other", preferred_username="stranger"),
+            issuer.token("of-u1", is_signed=False, preferred_username="u1"), issuer.token("b-17", audience="mail")):
+    assert call(bad, "GET", "bob")[0] in (400, 401, 403)
+
+def content(name): return name.encode() * (40_000 if name.endswith("0") else 1)
+def each(work):
+    with concurrent.futures.ThreadPoolExecutor(16) as pool: return set(pool.map(work, names))
+same(each(lambda name: call(tokens[name], "PUT", name, content(name))[0]), {200})
+uids = {user["name"]: user["uid"] for user in json.loads(run("dfs", "user", "list", "-o", "json"))}
+for name in names:
+    same(os.stat(f"{M}/open/{name}").st_uid, uids[name])
+    os.chmod(f"{M}/open/{name}", 0o600)
+same(each(lambda name: call(tokens[name], "GET", name) == (200, content(name))), {True})
+def neighbour(name): return names[names.index(name) - 1]
+same(each(lambda name: call(tokens[name], "GET", neighbour(name))[0]), {403})
+same(each(lambda name: call(tokens[name], "PUT", neighbour(name), b"x")[0]), {403})
+same(each(lambda name: open(f"{M}/open/{name}", "rb").read() == content(name)), {True})
+assert len(json.loads(run("dfs", "session", "list", "-o", "json"))) < 10
+
+# The gateway remembers both tokens.
+run("dfs", "user", "disable", "u7"); run("dfs", "user", "remove", "u10")
+same([call(tokens[name], "GET", name)[0] for name in ("u7", "u10", "u8")], [403, 403, 200])
+same(call(tokens["u7"], "PUT", "late", b"x")[0], 403)
+run("dfs", "user", "enable", "u7")
+same(call(tokens["u7"], "GET", "u7")[0], 200)
+mock.check()
+END
+soon says u299 dfs audit search --user u299

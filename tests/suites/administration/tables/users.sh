@@ -1,0 +1,28 @@
+#!/usr/bin/env bash
+# Users come from a spreadsheet's file, and lists of them come in pages.
+# shellcheck source-path=SCRIPTDIR/..
+. "$SCRIPTS/lib/prelude.sh"
+
+dfs group add staff > /dev/null
+{
+    printf '\xef\xbb\xbfName;Roles;Groups\r\n'
+    seq -f 'u%g;analyst;' 2500 | sed 's/$/\r/'
+    printf '"ann";engineer;staff\r\nno name;;\r\nbea;nothing;\r\n'
+} > users.csv
+fails 'line 2503' dfs user import users.csv
+is "$(dfs user import users.csv -o json 2> /dev/null | jq -c '[.added, .unchanged, [.problems[].line]]')" '[0,2501,[2503,2504]]'
+echo '{"name": "cy", "uid": 7000, "disabled": true}' | dfs user import - > /dev/null
+says 7000 dfs user show cy
+
+names() { dfs user list -o json "$@" | jq -r '.[].name'; }
+is "$(names | sort -u | wc -l)" 2502
+is "$(names --search U250 | sort | xargs)" 'u250 u2500'
+is "$(names --role engineer)" ann
+is "$(names --group staff)" ann
+after=()
+: > paged
+while names --limit 900 "${after[@]}" >> paged 2> note; grep -q -- --after note; do
+    read -ra after < <(grep -o -- '--after [0-9]*' note)
+done
+is "$(sort paged | md5sum)" "$(names | sort | md5sum)"
+is "$(dfs role show analyst --members 5 -o json | jq -c '[(.members | length), .has_more_members]')" '[5,true]'
