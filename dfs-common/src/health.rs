@@ -83,6 +83,7 @@ codes! {
     StorageNearlyFull = "STORAGE_NEARLY_FULL",
     UpgradeOpen = "UPGRADE_OPEN",
     MetaFrozen = "META_FROZEN",
+    LimitNear = "LIMIT_NEAR",
 }
 
 impl fmt::Display for HealthCode {

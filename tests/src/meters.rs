@@ -1,5 +1,6 @@
 //! Reads the metrics and the processor time of a cluster's processes.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -10,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
 
 use crate::cluster::DevCluster;
-use crate::process::dfs;
+use crate::process::{dfs, shell};
 
 /// A process serves the same page of metrics for a little less than this.
 pub const PAGE_AGE: Duration = Duration::from_millis(110);
@@ -72,4 +73,34 @@ pub fn processor_time(directory: impl AsRef<Path>) -> Result<Duration> {
     let (_, fields) = stat.rsplit_once(") ").context("a process without a name")?;
     let ticks: Result<u32, _> = fields.split(' ').skip(11).take(2).map(str::parse::<u32>).sum();
     Ok(TICK * ticks?)
+}
+
+/// The most memory that a running process of each role has had, and the disk of a metadata server.
+#[derive(Debug)]
+pub struct Usage {
+    pub peak_mib: BTreeMap<String, u64>,
+    pub disk_mib: u64,
+}
+
+impl std::fmt::Display for Usage {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(
+            f,
+            "peak MiB {:?}; meta-1 has {} MiB on disk",
+            self.peak_mib, self.disk_mib
+        )
+    }
+}
+
+pub fn usage_of(cluster: &DevCluster) -> Result<Usage> {
+    let mut peak_mib = BTreeMap::new();
+    for process in Process::list(cluster)? {
+        let kib = shell(&format!("awk '/VmHWM/ {{print $2}}' /proc/{}/status", process.pid));
+        let peak: &mut u64 = peak_mib.entry(process.role).or_default();
+        *peak = (kib.trim().parse::<u64>()? >> 10).max(*peak);
+    }
+    let data = cluster.data.join("nodes/meta-1/data");
+    let disk = shell(&format!("(du -sm {} 2>/dev/null || true) | cut -f1", data.display()));
+    let disk_mib = disk.trim().parse()?;
+    Ok(Usage { peak_mib, disk_mib })
 }

@@ -74,6 +74,12 @@ const ALL: &[Long] = &[
         run: |more| harness("users", more),
     },
     Long {
+        name: "files",
+        takes: "hours",
+        what: "ten million files: starts, a new metadata server and a rotation; or fewer, with --files",
+        run: |more| harness("files", more),
+    },
+    Long {
         name: "changes",
         takes: "6 min",
         what: "6,000 durable metadata changes a second by four users of the library, with p99 below 50 ms",

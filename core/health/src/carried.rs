@@ -92,6 +92,7 @@ fn lacks_report(status: &ClusterStatus, problem: &Problem, led_ms: u64) -> bool 
         | C::MachineEssential
         | C::UpgradeOpen
         | C::MetaFrozen
+        | C::LimitNear
         | C::SnapshotLate
         | C::BackupOld
         | C::StandbyBehind

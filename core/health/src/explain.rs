@@ -614,4 +614,14 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
             "Finish the conversion, as `docs/guides/byzantine.md` describes.",
         ],
     ),
+    entry(
+        HealthCode::LimitNear,
+        Health::Ok,
+        "A table of the cluster is over 80 % full",
+        [
+            "The cluster has many snapshots, schedules, bases of clones, backups, feeds, roles and groups, revoked names or rate limits.",
+            "At the limit, new ones are refused. Clones become copies.",
+            "Remove those that are not needed. Give rate limits to roles, and disable users instead of revoking their certificates. `docs/reference/limits.md` has all limits.",
+        ],
+    ),
 ];

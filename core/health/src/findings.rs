@@ -135,7 +135,10 @@ impl Findings {
                 .iter()
                 .any(|it| it.code == problem.code && it.subject == problem.subject)
             {
-                let detail = format!("{} (as last reported)", problem.detail);
+                let detail = match problem.code {
+                    HealthCode::LimitNear => problem.detail.clone(),
+                    _ => format!("{} (as last reported)", problem.detail),
+                };
                 self.add(
                     problem.code,
                     &problem.subject,

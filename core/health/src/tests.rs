@@ -193,7 +193,7 @@ fn break_it(status: &mut ClusterStatus, code: HealthCode) {
         HealthCode::StorageNearlyFull => (node(status).used_bytes, node(status).total_bytes) = (88 << 30, 100 << 30),
         // The asker finds this.
         HealthCode::UpgradeOpen => {}
-        HealthCode::MetaFrozen => status.unconfirmed.push(dfs_common::Problem {
+        HealthCode::MetaFrozen | HealthCode::LimitNear => status.unconfirmed.push(dfs_common::Problem {
             code,
             subject: String::new(),
             detail: "frozen".into(),

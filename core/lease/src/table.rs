@@ -145,6 +145,8 @@ pub struct LeaseTable {
     /// Changes under way that may take permissions from users.
     restrictions: Vec<Restriction>,
     programs: BTreeMap<InodeId, BTreeMap<SessionId, Run>>,
+    /// The keys of `programs` that have each session.
+    programs_of: BTreeMap<SessionId, BTreeSet<InodeId>>,
     /// Number of the last claim.
     claims: u64,
     swept_ms: u64,
@@ -189,6 +191,7 @@ impl LeaseTable {
             holds: BTreeMap::new(),
             restrictions: Vec::new(),
             programs: BTreeMap::new(),
+            programs_of: BTreeMap::new(),
             claims: 0,
             swept_ms: 0,
             forgotten: 0,
@@ -604,7 +607,7 @@ impl LeaseTable {
     pub fn known_sessions(&self) -> impl Iterator<Item = SessionId> {
         let writers = self.pauses.earlier.iter().chain(self.pauses.written.keys());
         let holders = self.sessions.keys().chain(self.holds.keys()).chain(self.volumes.keys());
-        let runners = self.programs.values().flat_map(BTreeMap::keys);
+        let runners = self.programs_of.keys();
         holders.chain(writers).chain(runners).copied()
     }
 

@@ -37,6 +37,7 @@
 //! | `S` volume(4) key snapshot(4) | the row with that key as the snapshot has it, if any |
 //! | `U` snapshot(4) key | empty: there is such a saved row |
 //! | `B` data(16) snapshot(4) | a base: the source of clones as it was then |
+//! | `B` data(16) snapshot(4) 0 | the volume against whose share that base counts |
 //! | `C` data(16) snapshot(4) inode(8) | that file may show the base |
 //! | `P` directory(8) record(8) | where the directory was until that record, and its row |
 //! | `Q` segment(8) record(8) directory(8) | empty: that row goes with this segment of the trail |
@@ -531,6 +532,10 @@ pub fn base(id: BaseId) -> Vec<u8> {
         &id.snapshot.0.to_be_bytes(),
     ]
     .concat()
+}
+
+pub fn base_volume(id: BaseId) -> Vec<u8> {
+    [base(id), vec![0]].concat()
 }
 
 pub fn clone(base: BaseId, inode: InodeId) -> Vec<u8> {

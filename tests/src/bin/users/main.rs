@@ -20,9 +20,9 @@ use dfs_client::AdminClient;
 use dfs_client::fs::FileSystem;
 use dfs_common::{Permissions, VolumeChange, VolumeId, VolumeLimits};
 use dfs_crypto::Credentials;
-use dfs_tests::meters::Process;
+use dfs_tests::DevCluster;
+use dfs_tests::meters::{Process, usage_of};
 use dfs_tests::process::dfs_binary;
-use dfs_tests::{DevCluster, shell};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -80,21 +80,11 @@ fn random(below: usize) -> usize {
 }
 
 impl Run {
-    /// Prints a step's time, and the most that a server of each role has used so far.
+    /// Prints a step's time, and returns the most MiB that a process has had so far.
     fn report(&self, what: &str, began: Instant) -> Result<u64> {
-        let (took, mut peaks) = (began.elapsed(), std::collections::BTreeMap::new());
-        for process in Process::list(&self.cluster)? {
-            let kib = shell(&format!("awk '/VmHWM/ {{print $2}}' /proc/{}/status", process.pid));
-            let peak: &mut u64 = peaks.entry(process.role).or_default();
-            *peak = (kib.trim().parse::<u64>()? >> 10).max(*peak);
-        }
-        let data = self.cluster.data.join("nodes/meta-1/data");
-        let disk = shell(&format!("(du -sm {} 2>/dev/null || true) | cut -f1", data.display()));
-        println!(
-            "{what}: {took:.1?}; peak MiB {peaks:?}; meta-1 has {} MiB on disk",
-            disk.trim()
-        );
-        Ok(peaks.into_values().max().unwrap_or(0))
+        let (took, usage) = (began.elapsed(), usage_of(&self.cluster)?);
+        println!("{what}: {took:.1?}; {usage}");
+        Ok(usage.peak_mib.into_values().max().unwrap_or(0))
     }
 
     fn import(&self) -> Result<()> {

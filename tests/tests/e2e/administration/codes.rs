@@ -24,6 +24,7 @@ fn every_code_has_a_case() {
         include_str!("../../../suites/administration/codes/room.sh"),
         include_str!("../../../suites/administration/codes/machines.sh"),
         include_str!("../../../suites/administration/codes/keys.sh"),
+        include_str!("../../../suites/administration/codes/limits.sh"),
         include_str!("../../../suites/administration/codes/protection.sh"),
         include_str!("../../../suites/administration/gateway/bad-days.sh"),
         include_str!("../../../suites/machines/domains.sh"),
@@ -50,6 +51,11 @@ fn every_code_has_a_case() {
 
 fn play(case: &str) {
     script(&DevCluster::up(), case);
+}
+
+#[test]
+fn of_limits() {
+    play("codes/limits");
 }
 
 #[test]

@@ -19,6 +19,7 @@ use crate::command::{NewBase, Outcome};
 use crate::data_ids;
 use crate::obstacle::{OpError, OpResult};
 use crate::refusal::Refusal;
+use crate::release::has_protocol_37;
 use crate::rows::{BaseRow, CloneRow, InodeRow};
 use crate::state::applier::Applier;
 use crate::state::machine::State;
@@ -39,6 +40,13 @@ const fn shortest_source(bases: usize) -> u64 {
         quarter @ 1..4 => 1 << (20 + 4 * quarter),
         _ => u64::MAX,
     }
+}
+
+/// Whether a volume that has `own` of `all` bases may have another. It may always have a sixteenth
+/// of the free ones, and it must leave a quarter as many as it has.
+const fn has_share(own: usize, all: usize, length_bytes: u64) -> bool {
+    let free = BASES_MAX.saturating_sub(all);
+    own < free / 16 || (own < 4 * free && length_bytes >= shortest_source(all))
 }
 
 fn all_of(data: DataId) -> [BaseId; 2] {
@@ -111,11 +119,22 @@ impl<S: Store> Applier<'_, S> {
         row.layer.base.snapshot = snapshot;
         let id = row.layer.base;
         if !self.snapshots.bases.contains(&id) {
-            if row.layer.length_bytes < shortest_source(self.snapshots.bases.len()) || snapshot.0 > u32::MAX / 4 {
+            let (all, has_shares) = (self.snapshots.bases.len(), has_protocol_37(&self.rows)?);
+            let has_room = if has_shares {
+                let own = self.snapshots.base_volumes.values().filter(|&&it| it == new.volume);
+                has_share(own.count(), all, row.layer.length_bytes)
+            } else {
+                row.layer.length_bytes >= shortest_source(all)
+            };
+            if !has_room || snapshot.0 > u32::MAX / 4 {
                 return refused("the cluster keeps too many sources of clones");
             }
             self.rows.put(keys::base(id), store::encode(&row)?);
             self.snapshots.to_mut().bases.insert(id);
+            if has_shares {
+                self.rows.put(keys::base_volume(id), store::encode(&new.volume)?);
+                self.snapshots.to_mut().base_volumes.insert(id, new.volume);
+            }
             self.snapshots.to_mut().revise(&mut self.rows, snapshot)?;
         }
         let claim = store::encode(&CloneRow {
@@ -138,6 +157,9 @@ impl<S: Store> Applier<'_, S> {
             if self.rows.scan(&from, &to, 1)?.is_empty() {
                 self.rows.delete(keys::base(base));
                 self.snapshots.to_mut().bases.remove(&base);
+                if self.snapshots.to_mut().base_volumes.remove(&base).is_some() {
+                    self.rows.delete(keys::base_volume(base));
+                }
                 self.snapshots.to_mut().revise(&mut self.rows, base.snapshot)?;
             }
         }

@@ -36,7 +36,9 @@ pub(in crate::state) struct Catalog {
     head: Head,
     rows: BTreeMap<SnapshotId, SnapshotRow>,
     by_volume: BTreeSet<(VolumeId, SnapshotId)>,
-    pub(super) bases: BTreeSet<BaseId>,
+    pub(in crate::state) bases: BTreeSet<BaseId>,
+    /// Of the bases that were kept under protocol 37.
+    pub(super) base_volumes: BTreeMap<BaseId, VolumeId>,
     pub(in crate::state) protection: Protection,
     pub(in crate::state) live: Arc<LiveSnapshots>,
 }
@@ -53,8 +55,13 @@ impl Catalog {
             catalog.insert(store::decode(&key, &value)?);
             Ok(())
         })?;
-        for_each_row(rows, (b"B".to_vec(), b"C".to_vec()), PAGE_ROWS, |(key, _)| {
-            catalog.bases.extend(keys::base_of(&key));
+        for_each_row(rows, (b"B".to_vec(), b"C".to_vec()), PAGE_ROWS, |(key, value)| {
+            match keys::base_of(&key) {
+                Some(id) if key == keys::base_volume(id) => {
+                    catalog.base_volumes.insert(id, store::decode(&key, &value)?);
+                }
+                id => catalog.bases.extend(id),
+            }
             Ok(())
         })?;
         Ok(catalog.with_live_list())
@@ -159,7 +166,7 @@ impl Catalog {
         })
     }
 
-    pub(super) fn count(&self) -> usize {
+    pub(in crate::state) fn count(&self) -> usize {
         self.rows.len()
     }
 

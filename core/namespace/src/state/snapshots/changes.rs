@@ -39,7 +39,7 @@ fn climb<R: Rows>(
 }
 
 impl<S: Store> State<S> {
-    fn catalog(&self) -> Arc<Catalog> {
+    pub(in crate::state) fn catalog(&self) -> Arc<Catalog> {
         Arc::clone(&self.cache.read().snapshots)
     }
 

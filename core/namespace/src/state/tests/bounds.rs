@@ -4,10 +4,13 @@ use dfs_common::snapshot::{MadeBy, SCHEDULES_MAX, SNAPSHOTS_AT_ONCE, SNAPSHOTS_M
 use dfs_common::wire::snapshots::{NewSnapshots, SnapshotChange};
 use dfs_common::{ErrorCode, InodeId, ValidName, VolumeId, codec};
 
+use super::clones::keep;
 use super::snapshots::change;
-use super::volumes::add_volume;
+use super::volumes::{add_volume, write};
 use crate::command::{Command, CommandKind, Outcome};
-use crate::testing::Bench;
+use crate::state::State;
+use crate::store::{MemoryStore, StoreError};
+use crate::testing::{Bench, CLUSTER, TestHash};
 
 fn with_volumes(protocol: u32, count: usize) -> (Bench, Vec<VolumeId>) {
     let mut bench = Bench::new();
@@ -93,4 +96,41 @@ fn a_path_that_is_no_text_is_shown_within_the_bound() {
         directory = bench.entry(op).unwrap().inode;
     }
     assert!((4_090..=4_096).contains(&bench.state.path_of(directory).unwrap().len()));
+}
+
+#[test]
+fn a_volume_that_clones_all_it_can_leaves_bases_for_small_files_of_others() {
+    let mut bench = Bench::new();
+    bench.submit(CommandKind::Finalize(37));
+    let [greedy, other] = ["greedy", "other"].map(|name| add_volume(&mut bench, name).1);
+    let clone = |bench: &mut Bench, directory| {
+        let source = bench.create(directory, &bench.clock.to_string()).unwrap().inode;
+        write(bench, source, 1 << 20).unwrap();
+        keep(bench, source, source).ok().map(|base| (base, source))
+    };
+    let claims: Vec<_> = std::iter::from_fn(|| clone(&mut bench, greedy)).collect();
+    assert_eq!(claims.len(), 4_096);
+    // Another server, which has only the rows.
+    let state = State::open(MemoryStore::default(), TestHash, CLUSTER).unwrap();
+    state
+        .import(bench.rows().into_iter().map(Ok::<_, StoreError>), b"p")
+        .unwrap();
+    bench.state = state;
+    assert_eq!(clone(&mut bench, greedy), None);
+    assert!((0..500).all(|_| clone(&mut bench, other).is_some()));
+
+    let rows = |bench: &Bench| bench.rows().iter().filter(|(key, _)| key[0] == b'B').count();
+    bench.clock += 6_000_000_000;
+    bench.submit(CommandKind::ReleaseBases(claims));
+    assert_eq!(rows(&bench), 2 * 500);
+}
+
+#[test]
+fn a_table_is_reported_from_four_fifths_on() {
+    let (mut bench, volumes) = with_volumes(37, 128);
+    let near = |bench: &Bench| -> Vec<_> { bench.state.near_limits().unwrap().iter().map(|it| it.what).collect() };
+    assert!((0..102).all(|_| take(&mut bench, &volumes)));
+    assert!(near(&bench).is_empty());
+    assert!(take(&mut bench, &volumes));
+    assert_eq!(near(&bench), ["snapshots"]);
 }

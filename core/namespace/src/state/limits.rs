@@ -1,0 +1,42 @@
+//! How full the tables are that have a fixed size.
+
+use dfs_common::clone::BASES_MAX;
+use dfs_common::principal::ROSTER_MAX;
+use dfs_common::snapshot::{SCHEDULES_MAX, SNAPSHOTS_MAX};
+use dfs_common::wire::feed::FEEDS_MAX;
+use dfs_common::wire::gateway::OVERRIDES_MAX;
+use dfs_common::wire::members::REVOKED_MAX;
+use dfs_common::wire::snapshots::BACKUPS_MAX;
+
+use super::machine::State;
+use crate::store::{Store, StoreError};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NearLimit {
+    /// The entries, in the plural.
+    pub what: &'static str,
+    pub used: usize,
+    pub limit: usize,
+}
+
+impl<S: Store> State<S> {
+    /// The tables of which four fifths are used.
+    pub fn near_limits(&self) -> Result<Vec<NearLimit>, StoreError> {
+        let (catalog, roster) = (self.catalog(), self.roster()?);
+        let feeds = self.feeds(dfs_common::Timestamp::from_nanos(0))?.feeds;
+        let all = [
+            ("snapshots", catalog.count(), SNAPSHOTS_MAX),
+            ("bases of clones", catalog.bases.len(), BASES_MAX),
+            ("schedules", catalog.protection.schedules.len(), SCHEDULES_MAX),
+            ("backups", catalog.protection.backups.len(), BACKUPS_MAX),
+            ("feeds", feeds.len(), FEEDS_MAX),
+            ("roles and groups", roster.roles.len() + roster.groups.len(), ROSTER_MAX),
+            ("revoked names", self.revoked()?.len(), REVOKED_MAX),
+            ("rate limits", self.rate_limits()?.0.len(), OVERRIDES_MAX),
+        ];
+        let near = all.into_iter().filter(|(_, used, limit)| 5 * used >= 4 * limit);
+        Ok(near
+            .map(|(what, used, limit)| NearLimit { what, used, limit })
+            .collect())
+    }
+}
