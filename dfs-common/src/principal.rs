@@ -145,4 +145,6 @@ pub enum PrincipalChange {
     SetRole(PrincipalName, Standing),
     AddGroup(PrincipalName, u32),
     SetGroup(PrincipalName, Standing),
+    /// Like `Add`, but refused with `Exists` if somebody has or had the uid. From protocol 37 on.
+    AddIfUidIsFree(User, PrincipalKind),
 }

@@ -45,6 +45,7 @@ pub fn serve(arguments: &GatewayArgs, tracing: &TraceArgs) -> Outcome {
             edge.use_cache(cache);
         }
         edge.set_domains(arguments.near.rack.clone(), arguments.near.site.clone());
+        edge.set_early_sessions(arguments.early_sessions.into());
         let prepared = async {
             let options = GatewayOptions {
                 name: name.clone(),

@@ -416,7 +416,9 @@ fn of_principals(change: &PrincipalChange) -> (&'static str, Option<InodeId>, St
         ),
     };
     let (action, detail) = match change {
-        PrincipalChange::Add(user, kind) => ("add-user", whole(user, kind)),
+        PrincipalChange::Add(user, kind) | PrincipalChange::AddIfUidIsFree(user, kind) => {
+            ("add-user", whole(user, kind))
+        }
         PrincipalChange::Set(_, user, kind) => ("set-user", whole(user, kind)),
         PrincipalChange::Remove(_, name) => ("remove-user", name.to_string()),
         PrincipalChange::AddRole(name) => ("add-role", name.to_string()),

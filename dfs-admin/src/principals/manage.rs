@@ -9,7 +9,7 @@ use dfs_common::wire::listing::NewId;
 use dfs_common::wire::members::LoginChange;
 use dfs_common::{
     ErrorCode, HostMap, IdMap, IdRange, Principal, PrincipalChange, PrincipalKind, PrincipalName, Principals, Role,
-    Roster, Standing, User,
+    Roster, Standing, User, UserId,
 };
 
 use super::view;
@@ -159,12 +159,42 @@ fn apply(roster: &Roster, user: &mut User, is: &UserArgs) -> Outcome<()> {
 }
 
 /// A number that is nobody's uid or gid, and for which no host speaks.
-pub(crate) async fn free_id(client: &AdminClient, wanted: NewId) -> Outcome<u32> {
+async fn free_id(client: &AdminClient, wanted: NewId) -> Outcome<u32> {
     let found = match client.free_id(wanted.clone()).await {
         Err(error) if error.code == ErrorCode::BadMessage => free_id_among(&client.principals().await?, &wanted),
         found => found?,
     };
     found.ok_or_else(|| Failure::usage("no free number is near; name one with --uid or --gid"))
+}
+
+/// Makes a change with a free number, and with the next one if somebody else was quicker. Returns
+/// the number, and that of a new principal.
+pub(crate) async fn with_free_id(
+    client: &AdminClient,
+    wanted: NewId,
+    change: &dyn Fn(u32) -> Outcome<PrincipalChange>,
+) -> Outcome<(u32, Option<UserId>)> {
+    let mut id = free_id(client, wanted.clone()).await?;
+    loop {
+        let done = match (client.change_principals(change(id)?).await, change(id)?) {
+            // The upgrade to protocol 37 is not finalized.
+            (Err(error), PrincipalChange::AddIfUidIsFree(user, kind)) if error.code == ErrorCode::BadMessage => {
+                client.change_principals(PrincipalChange::Add(user, kind)).await
+            }
+            (done, _) => done,
+        };
+        match done {
+            Ok(added) => return Ok((id, added)),
+            Err(error) if error.code == ErrorCode::Exists => {
+                let tried = std::mem::replace(&mut id, free_id(client, wanted.clone()).await?);
+                // Then it is the name that exists.
+                if id == tried {
+                    return Err(Failure::plain(error));
+                }
+            }
+            Err(error) => return Err(Failure::plain(error)),
+        }
+    }
 }
 
 /// For a cluster whose upgrade to protocol 37 is not finalized.
@@ -197,25 +227,26 @@ pub(crate) async fn add(
 ) -> Outcome<PrincipalView> {
     let client = admin.client().await?;
     let roster = client.roster().await?;
-    let uid = match is.uid {
-        Some(uid) => uid,
-        None => free_id(&client, NewId::Uid(kind.map().cloned())).await?,
+    let with_uid = |uid| -> Outcome<User> {
+        let mut user = User {
+            name: name.clone(),
+            roles: [].into(),
+            uid,
+            gid: uid,
+            groups: Vec::new(),
+            disabled: false,
+        };
+        apply(&roster, &mut user, is).map(|()| user)
     };
-    let mut user = User {
-        name: name.clone(),
-        roles: [].into(),
-        uid,
-        gid: uid,
-        groups: Vec::new(),
-        disabled: false,
+    let (uid, id) = if let Some(uid) = is.uid {
+        let change = PrincipalChange::Add(with_uid(uid)?, kind.clone());
+        (uid, client.change_principals(change).await.map_err(Failure::plain)?)
+    } else {
+        let change = |uid| Ok(PrincipalChange::AddIfUidIsFree(with_uid(uid)?, kind.clone()));
+        with_free_id(&client, NewId::Uid(kind.map().cloned()), &change).await?
     };
-    apply(&roster, &mut user, is)?;
-    let added = client
-        .change_principals(PrincipalChange::Add(user.clone(), kind.clone()))
-        .await;
-    let id = added
-        .map_err(Failure::plain)?
-        .ok_or_else(|| Failure::new(format!("{name} has got no number")))?;
+    let user = with_uid(uid)?;
+    let id = id.ok_or_else(|| Failure::new(format!("{name} has got no number")))?;
     let principal = Principal {
         id,
         user,

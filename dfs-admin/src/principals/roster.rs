@@ -7,7 +7,7 @@ use dfs_common::{PrincipalChange, PrincipalName, Standing};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::manage::free_id;
+use super::manage::with_free_id;
 use crate::admin::Admin;
 use crate::messages::Receipt;
 use crate::paging::SERVED_USUAL;
@@ -72,12 +72,13 @@ pub(crate) async fn add_role(admin: &Admin, NameRequest { name }: &NameRequest) 
 }
 
 pub(crate) async fn add_group(admin: &Admin, GroupRequest { name, gid }: &GroupRequest) -> Outcome<Receipt> {
-    let gid = match gid {
-        Some(gid) => *gid,
-        None => free_id(&admin.client().await?, NewId::Gid).await?,
-    };
     let said = format!("{name} is added");
-    change(admin, PrincipalChange::AddGroup(name.clone(), gid), said).await
+    let add = |gid| -> Outcome<_> { Ok(PrincipalChange::AddGroup(name.clone(), gid)) };
+    if let Some(gid) = *gid {
+        return change(admin, add(gid)?, said).await;
+    }
+    with_free_id(&admin.client().await?, NewId::Gid, &add).await?;
+    Ok(Receipt::new(said))
 }
 
 pub(crate) async fn list(admin: &Admin, limit: &MemberLimit, roster: &Roster) -> Outcome<Vec<RosterView>> {

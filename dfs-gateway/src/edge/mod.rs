@@ -1,8 +1,8 @@
 //! Who calls, how often they may, and the sessions in which the gateway acts as them. The metadata
 //! group checks every request as that user's.
 //!
-//! All callers share one session, in which nothing is cached. A busy one gets a session of its own,
-//! with caches, for as long as there is room.
+//! All callers share one session, in which nothing is cached. The first few, and busy ones, get a
+//! session of their own, with caches, for as long as there is room.
 
 mod credentials;
 mod limiter;
@@ -11,6 +11,7 @@ pub(crate) mod pace;
 use std::collections::HashMap;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use dfs_client::disk_cache::DiskCache;
@@ -152,6 +153,7 @@ pub struct Edge {
     unshared_at: Mutex<Option<Instant>>,
     is_finalized: Arc<OnceCell<()>>,
     sessions: Mutex<HashMap<TokenId, Slot>>,
+    early_sessions: AtomicUsize,
     room: Arc<Semaphore>,
     turns: Arc<Semaphore>,
     lanes: Arc<Semaphore>,
@@ -172,6 +174,7 @@ impl Edge {
             unshared_at: Mutex::default(),
             is_finalized: Arc::default(),
             sessions: Mutex::default(),
+            early_sessions: AtomicUsize::new(0),
             room: Arc::new(Semaphore::new(ROOM_KIB)),
             turns: Arc::new(Semaphore::new(processors * TURNS_PER_PROCESSOR)),
             lanes: Arc::new(Semaphore::new((processors * LANES_PER_PROCESSOR).min(LANES_MAX))),
@@ -193,6 +196,12 @@ impl Edge {
     /// See [`Client::set_domains`].
     pub fn set_domains(&self, rack: Option<String>, site: Option<String>) {
         self.configure_all(Box::new(move |client| client.set_domains(rack.clone(), site.clone())));
+    }
+
+    /// While there are fewer sessions, a caller gets one without being busy. Its caches save two of
+    /// three round trips.
+    pub fn set_early_sessions(&self, count: usize) {
+        self.early_sessions.store(count, Ordering::Relaxed);
     }
 
     fn configure_all(&self, configure: Configure) {
@@ -269,7 +278,7 @@ impl Edge {
 
     /// A caller whose proof has been checked, in the session that suits the request.
     pub(crate) async fn caller(&self, identity: &Identity, work: Work) -> Result<Arc<Visitor>> {
-        let (has_slot, has_room) = {
+        let (has_slot, has_room, is_early) = {
             let mut all = self.sessions.lock();
             if let Some(slot) = all.get_mut(&identity.token)
                 && let Some(visitor) = slot.visitor.get()
@@ -281,11 +290,12 @@ impl Edge {
             (
                 all.contains_key(&identity.token),
                 all.len() < SESSIONS_MAX && own < SESSIONS_OF_ONE_MAX,
+                all.len() < self.early_sessions.load(Ordering::Relaxed),
             )
         };
         // Busy users take no session from each other: that would open one for each request.
         let (is_busy, room) = self.account(identity.id, |it| (it.requests >= BUSY_REQUESTS, Arc::clone(&it.room)));
-        if (identity.is_anonymous() || work == Work::Copy || (is_busy && has_room && !has_slot))
+        if (identity.is_anonymous() || work == Work::Copy || ((is_busy || is_early) && has_room && !has_slot))
             && let Ok(own) = self.visitor(identity).await
         {
             return Ok(own);

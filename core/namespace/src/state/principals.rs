@@ -29,6 +29,8 @@ enum Refusal<'a> {
     Exists(&'static str, &'a PrincipalName),
     #[error("gid {0} is or was that of group {1}; choose another")]
     GidTaken(u32, &'a PrincipalName),
+    #[error("uid {0} has just been given to somebody else; try again")]
+    UidTaken(u32),
     #[error("gid {0} cannot be that of a group")]
     Gid(u32),
     #[error("{0} is the last enabled user with the role admin; give that role to somebody else first")]
@@ -47,7 +49,7 @@ enum Refusal<'a> {
 
 dfs_common::error_code!(Refusal<'_> {
     Missing => NotFound,
-    Exists | GidTaken => Exists,
+    Exists | UidTaken | GidTaken => Exists,
     LastAdmin | Usual => NotPermitted,
     InList | Gid | InUse | TooMany => InvalidArgument,
 });
@@ -71,10 +73,15 @@ impl<S: Store> Applier<'_, S> {
     ) -> Result<Outcome, StoreError> {
         let before = self.counters;
         let done = match change {
-            PrincipalChange::Add(user, kind) => match self.add_principal((user, secret), kind, now) {
-                Ok(id) => return Ok(Outcome::UserAdded(Ok(id))),
-                Err(refused) => Err(refused),
-            },
+            PrincipalChange::AddIfUidIsFree(user, _) if user_index::is_uid(&self.rows, user.uid)? => {
+                Err(Refusal::UidTaken(user.uid).into())
+            }
+            PrincipalChange::Add(user, kind) | PrincipalChange::AddIfUidIsFree(user, kind) => {
+                match self.add_principal((user, secret), kind, now) {
+                    Ok(id) => return Ok(Outcome::UserAdded(Ok(id))),
+                    Err(refused) => Err(refused),
+                }
+            }
             PrincipalChange::Set(id, user, kind) => self.set_principal(*id, user, kind),
             PrincipalChange::Remove(id, name) => self.remove_principal(*id, name),
             PrincipalChange::AddRole(name) => self.change_roster(|_, roster| add_role(roster, name)),

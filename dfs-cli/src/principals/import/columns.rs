@@ -26,12 +26,14 @@ const HEADINGS: [(Field, &str, &[&str]); 7] = [
     (Field::Uid, "uid", &["uidnumber", "uid"]),
     (Field::Gid, "gid", &["gidnumber", "gid"]),
     (Field::Groups, "groups", &["groups", "group"]),
-    (Field::Disabled, "disabled", &["disabled", "suspended", "blocked"]),
+    (Field::Disabled, "disabled", &["disabled", "suspended", "blocked", "blockcredential"]),
     (Field::Enabled, "disabled", &["enabled", "accountenabled", "active", "state", "status"]),
 ];
 
-/// `User Name`, `user_name` and `userName` are one heading.
+/// `User Name`, `user_name` and `userName` are one heading. Google adds remarks such as
+/// `[READ ONLY]`.
 fn normalized(heading: &str) -> String {
+    let heading = heading.split_once(" [").map_or(heading, |(name, _)| name);
     let kept = heading.chars().filter(|it| it.is_alphanumeric());
     kept.flat_map(char::to_lowercase).collect()
 }
@@ -184,8 +186,10 @@ fn is_disabled(field: Field, text: &str) -> Result<bool, String> {
     match text.to_ascii_lowercase().as_str() {
         "true" | "t" | "yes" | "y" | "1" => Ok(field == Field::Disabled),
         "false" | "f" | "no" | "n" | "0" => Ok(field == Field::Enabled),
-        "disabled" | "inactive" | "suspended" | "blocked" => Ok(true),
-        "enabled" | "active" => Ok(false),
+        "disabled" | "inactive" | "suspended" | "blocked" | "archived" | "deprovisioned" | "staged" | "locked_out" => {
+            Ok(true)
+        }
+        "enabled" | "active" | "provisioned" | "recovery" | "password_expired" => Ok(false),
         _ => Err(format!(
             "{} is none of true, false, enabled and disabled; see: --only",
             shown(text)

@@ -213,6 +213,19 @@ mod tests {
     }
 
     #[test]
+    fn whom_another_system_has_disabled_stays_disabled() {
+        for file in [
+            "Email Address [Required],Status [READ ONLY]\na@example.org,Suspended\nb@example.org,Active\n",
+            "login,status\na,DEPROVISIONED\nb,PROVISIONED\n",
+            "User principal name,Block credential\na@example.org,True\nb@example.org,False\n",
+        ] {
+            let rows = read(file.as_bytes()).unwrap().into_iter();
+            let disabled: Vec<_> = rows.map(|(_, user)| user.unwrap().disabled).collect();
+            assert_eq!(disabled, [Some(true), Some(false)], "{file}");
+        }
+    }
+
+    #[test]
     fn a_bad_row_is_named_by_its_line_and_stops_no_other() {
         let file = "name,uid,roles,note\r\n\r\nana\r\nAna Smith\r\nbo,x\r\ncy,,,\"a\r\nb\"\r\n,7\r\ndi,,pilot\r\ned,,,a,b\r\nfe\r\n";
         let json = "{\"name\": \"ana\"}\n\n{\"name\": 7}\n[1]\n{\"id\": 1}\n{\"email\": \"Bo@Example.org\"}\n";

@@ -234,6 +234,7 @@ pub(crate) async fn change(
     };
     let _restricting = match change {
         PrincipalChange::Add(..) => None,
+        PrincipalChange::AddIfUidIsFree(..) => shared.check_indexes().map(|()| None)?,
         _ => Some(shared.restrict(SessionId::SYSTEM, Restriction::Everywhere).await?),
     };
     let secret = shared.secret(by.id)?;

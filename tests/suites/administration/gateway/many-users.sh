@@ -5,7 +5,7 @@
 . "$SCRIPTS/lib/prelude.sh"
 . "$SCRIPTS/lib/gateways.sh"
 
-gateway ONE; dfs s3 limit set unlimited > /dev/null
+gateway ONE --behind-tls; dfs s3 limit set unlimited > /dev/null
 { echo name; seq -f 'u%g' 300; } | dfs user import - > /dev/null
 dfs user subject bob b-17 > /dev/null
 mkdir -m 1777 "$M/open"; dfs volume create "$M/open" > /dev/null

@@ -2,6 +2,8 @@
 # `gateway NAME [OPTIONS]` starts one at `$NAME`. `boto` runs Python with clients for two users.
 gateway() {
     local name=$1 at; at=127.0.0.1:$(port); shift
+    # At this one, even two users begin in the shared session.
+    if [ "$name" = ONE ]; then set -- --early-sessions 0 "$@"; fi
     dfs gateway --listen "$at" "$@" > "$name.ready" 2>> "$D/log/gateway-$name.log" &
     export "$name=http://$at" "${name}_pid=$!"
     soon grep -q ready "$name.ready"

@@ -26,3 +26,12 @@ while names --limit 900 "${after[@]}" >> paged 2> note; grep -q -- --after note;
 done
 is "$(sort paged | md5sum)" "$(names | sort | md5sum)"
 is "$(dfs role show analyst --members 5 -o json | jq -c '[(.members | length), .has_more_members]')" '[5,true]'
+
+# Numbers that are chosen at the same time differ.
+for number in {1..6}; do
+    dfs user add "racer$number" & dfs service add "robot$number" & dfs group add "team$number" &
+done > /dev/null
+wait
+is "$({ dfs user list --search racer -o json; dfs service list -o json; } | jq '.[].uid' | sort -u | wc -l)" 12
+is "$(dfs group list -o json | jq '.[].gid' | sort -u | wc -l)" 7
+fails 'never used again' dfs user add racer1

@@ -26,4 +26,4 @@ stop keys-1 keys-2 keys-3; start keys-1 keys-2 keys-3
 soon has_keys $((before + 1))
 dfs keys rotate "$M/kept" --wait > /dev/null
 seq 30000 | anew cmp - kept/file
-cleared KEY
+cleared KEYS_LOST
