@@ -125,7 +125,7 @@ impl KeyService {
                 }
             }
             if began.elapsed() >= SCANNING_MAX || Some(&id) == ready.last() {
-                // Without this loop, a wrapper that is missing would cause one scan after the other.
+                // Without this loop, a missing wrapper would cause one scan after the other.
                 while let Err(error) = self.destroy(&scanned).await {
                     let volumes: Vec<VolumeId> = scanned.keys().copied().collect();
                     self.waits_for(&volumes, Some(&error.detail));

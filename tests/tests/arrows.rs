@@ -423,8 +423,8 @@ fn leases_are_measured_by_the_clock_that_counts_suspension() {
 
 /// The modules of the client. Each uses only those before it.
 const CLIENT: &str = "abandoned clock config_file options handover programs network members leader routing keys meta \
-    chunks lock_table disk_cache mount refusals locks data kernel client staged inline gateway executing fs conflicts \
-    connect admin verify earlier";
+    chunks lock_table disk_cache mount refusals locks data kernel client staged inline executing fs conflicts connect \
+    gateway admin verify earlier";
 
 #[test]
 fn modules_of_the_client_use_only_modules_below_them() {

@@ -18,13 +18,15 @@ pub(crate) enum UserVerb {
     Any(PrincipalVerb<PrincipalRequest>),
     #[command(flatten)]
     Login(LoginVerb),
-    /// Add the users in a CSV file or in JSON lines; it can be repeated, and changes nobody who exists
+    /// Add the users in a CSV file or in JSON lines; it can be repeated, and changes nobody who
+    /// exists
     Import(ImportUsersArgs),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct ImportUsersArgs {
-    /// The file, or - for standard input. Its columns: name, and any of roles, uid, gid, groups and disabled
+    /// The file, or - for standard input. Its columns: name, and any of roles, uid, gid, groups and
+    /// disabled
     pub(crate) file: PathBuf,
     /// The column with the users' names [default: username, login, name or email]
     #[arg(long, value_name = "COLUMN")]

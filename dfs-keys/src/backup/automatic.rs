@@ -134,7 +134,7 @@ impl KeyService {
                         .map(|it| it.covers.clone())
                         .unwrap_or_default(),
                 };
-                // One command has room for the first piece. A rotation of the rest waits for a backup.
+                // Only the first piece fits into a command. The rest waits for another backup.
                 Change::of_backup(record).take(1)
             });
             let resumed = directory.map(|directory| Change::Backup(format!("keys:{directory}"), None));

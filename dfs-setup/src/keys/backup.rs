@@ -127,7 +127,7 @@ async fn write(client: &AdminClient, loaded: &ClusterFile, file: &Path, argument
         .await
         .map_err(Failure::plain)?;
     let header = Backup::parse(&bytes).map_err(Failure::plain)?.header;
-    // Only keys that the key servers have dropped may be missing, and no volume that exists has such.
+    // Only dropped keys may be missing, and no volume that exists has such keys.
     let existing: Option<BTreeSet<VolumeId>> = match &old {
         Some(old) if old.ended_volumes < header.ended_volumes => {
             Some(client.volumes().await?.iter().map(|it| it.id).collect())
