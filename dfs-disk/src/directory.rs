@@ -92,6 +92,11 @@ impl LockedDirectory {
         Ok(directory)
     }
 
+    /// The version that it had when it was opened.
+    pub const fn format(&self) -> u32 {
+        self.format
+    }
+
     /// From now on, the release before refuses the directory.
     pub fn finalize(&self, format: Format<'_>) -> io::Result<()> {
         if self.format < format.version() {

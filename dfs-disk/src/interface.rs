@@ -1,9 +1,13 @@
 //! What the block log asks of a disk; see the parent module for what it may assume.
 
+use std::borrow::Cow;
 use std::io;
 use std::sync::Arc;
 
 use dfs_common::{DiskCall, Meaning, Scarce};
+
+/// The contents of a file, produced while it is written.
+pub type Pieces<'a, 'b> = &'a mut dyn Iterator<Item = io::Result<Cow<'b, [u8]>>>;
 
 /// A directory on a disk. Calls block and may come from any thread.
 pub trait Disk: Send + Sync + 'static {
@@ -16,12 +20,18 @@ pub trait Disk: Send + Sync + 'static {
     fn create(&self, name: &str, size_bytes: u64) -> io::Result<Arc<dyn DiskFile>>;
     /// Opens an existing file for reading and writing.
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>>;
+    /// The same without touching the disk. If the file is missing, its first use fails.
+    fn open_later(&self, name: &str) -> Arc<dyn DiskFile>;
     /// Names of all files.
     fn list(&self) -> io::Result<Vec<String>>;
     fn remove(&self, name: &str) -> io::Result<()>;
     /// Creates or replaces `name` with the contents `parts`, all or nothing: temporary file, sync,
     /// rename, sync of the directory.
-    fn replace(&self, name: &str, parts: &[&[u8]]) -> io::Result<()>;
+    fn replace(&self, name: &str, parts: &[&[u8]]) -> io::Result<()> {
+        self.replace_from(name, &mut parts.iter().map(|&part| Ok(part.into())))
+    }
+    /// The same for a file that is too large to keep in memory. A failed piece ends it.
+    fn replace_from(&self, name: &str, pieces: Pieces<'_, '_>) -> io::Result<()>;
     /// Writes `name` on a failing disk, even if it does not become durable. Until a reboot, a later
     /// start can still read it from the page cache.
     fn leave(&self, name: &str, bytes: &[u8]) -> io::Result<()>;

@@ -16,10 +16,12 @@
 
 pub mod directory;
 mod files;
+mod hard_disk;
 mod interface;
 mod real;
 pub mod sim;
 
-pub use interface::{Disk, DiskFile, meaning};
+pub use hard_disk::{DiskWork, HardDisk};
+pub use interface::{Disk, DiskFile, Pieces, meaning};
 pub use real::{RealDisk, usable_bytes};
 pub use sim::SimDisk;

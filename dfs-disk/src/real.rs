@@ -13,7 +13,7 @@ use rustix::fs::FallocateFlags;
 use rustix::io::ReadWriteFlags;
 
 use super::files::{OpenFiles, Segment};
-use super::interface::{Disk, DiskFile};
+use super::interface::{Disk, DiskFile, Pieces};
 
 /// Buffers in one vectored write; the log uses three or four, the kernel takes 1024.
 const MAX_PARTS: usize = 16;
@@ -93,11 +93,26 @@ fn above_floor(directory: &Path) -> io::Result<Option<u64>> {
 }
 
 /// A large file is synced in pieces of this size. The log's syncs wait for all that the disk has
-/// been given, and the checkpoint of two million chunks has 400 MB.
+/// been given, and the checkpoint of a full disk has hundreds of megabytes.
 const UNSYNCED_MAX_BYTES: usize = 4 << 20;
 
 fn sync_directory(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
+}
+
+fn write_pieces(file: &mut File, pieces: Pieces<'_, '_>) -> io::Result<()> {
+    let mut unsynced = 0;
+    for piece in pieces {
+        for part in piece?.chunks(UNSYNCED_MAX_BYTES) {
+            file.write_all(part)?;
+            unsynced += part.len();
+            if unsynced >= UNSYNCED_MAX_BYTES {
+                file.sync_data()?;
+                unsynced = 0;
+            }
+        }
+    }
+    file.sync_all()
 }
 
 impl Disk for RealDisk {
@@ -128,6 +143,10 @@ impl Disk for RealDisk {
         Ok(Arc::new(RealFile(self.files.segment(path, Some(file)))))
     }
 
+    fn open_later(&self, name: &str) -> Arc<dyn DiskFile> {
+        Arc::new(RealFile(self.files.segment(self.path(name), None)))
+    }
+
     fn list(&self) -> io::Result<Vec<String>> {
         self.files
             .with_room(|| std::fs::read_dir(&self.directory))?
@@ -139,16 +158,14 @@ impl Disk for RealDisk {
         std::fs::remove_file(self.path(name))
     }
 
-    fn replace(&self, name: &str, parts: &[&[u8]]) -> io::Result<()> {
+    fn replace_from(&self, name: &str, pieces: Pieces<'_, '_>) -> io::Result<()> {
         let temporary = self.path(&format!("{name}.tmp"));
         let mut file = self.files.with_room(|| File::create(&temporary))?;
-        for piece in parts.iter().flat_map(|part| part.chunks(UNSYNCED_MAX_BYTES)) {
-            file.write_all(piece)?;
-            if piece.len() == UNSYNCED_MAX_BYTES {
-                file.sync_data()?;
-            }
+        if let Err(error) = write_pieces(&mut file, pieces) {
+            // It may have taken the last space of the disk.
+            let _ = std::fs::remove_file(&temporary);
+            return Err(error);
         }
-        file.sync_all()?;
         std::fs::rename(&temporary, self.path(name))?;
         self.handle.sync_all()
     }
@@ -286,5 +303,16 @@ mod tests {
         disk.replace("checkpoint", &parts).unwrap();
         let is_whole = disk.read_file("checkpoint").unwrap() == parts.concat();
         assert!(is_whole);
+    }
+
+    #[test]
+    fn a_failed_replacement_keeps_the_file_and_takes_no_space() {
+        let directory = tempfile::tempdir().unwrap();
+        let disk = RealDisk::open(directory.path()).unwrap();
+        disk.replace("checkpoint", &[b"old"]).unwrap();
+        let pieces = [Ok(b"new"[..].into()), Err(io::ErrorKind::StorageFull.into())];
+        disk.replace_from("checkpoint", &mut pieces.into_iter()).unwrap_err();
+        assert_eq!(disk.list().unwrap(), ["checkpoint"]);
+        assert_eq!(disk.open_later("checkpoint").read_vec(0, 3).unwrap(), b"old");
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::interface::{Disk, DiskFile};
+use super::interface::{Disk, DiskFile, Pieces};
 
 /// Smallest unit that a medium writes whole.
 const SECTOR_BYTES: usize = 512;
@@ -259,10 +259,14 @@ impl Disk for SimDisk {
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
         self.inner.lock().contents(name)?;
-        Ok(Arc::new(SimFile {
+        Ok(self.open_later(name))
+    }
+
+    fn open_later(&self, name: &str) -> Arc<dyn DiskFile> {
+        Arc::new(SimFile {
             disk: self.clone(),
             name: name.to_owned(),
-        }))
+        })
     }
 
     fn list(&self) -> io::Result<Vec<String>> {
@@ -278,10 +282,10 @@ impl Disk for SimDisk {
             .ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 
-    fn replace(&self, name: &str, parts: &[&[u8]]) -> io::Result<()> {
+    fn replace_from(&self, name: &str, pieces: Pieces<'_, '_>) -> io::Result<()> {
+        let bytes = pieces.collect::<io::Result<Vec<_>>>()?.concat();
         let mut inner = self.inner.lock();
         inner.step(Operation::Replace)?;
-        let bytes = parts.concat();
         let contents = Contents {
             live: bytes.clone(),
             durable: bytes,

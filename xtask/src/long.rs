@@ -80,6 +80,15 @@ const ALL: &[Long] = &[
         run: |more| harness("files", more),
     },
     Long {
+        name: "disks",
+        takes: "5 min",
+        what: "starts, checkpoints and memory of a node with a full simulated hard disk of 16 TB",
+        run: |_| {
+            let mut tests = cargo("test --release --package dfs-storage --lib -- full_disk --nocapture");
+            run::run(tests.env("FULL_DISKS", "1"))
+        },
+    },
+    Long {
         name: "changes",
         takes: "6 min",
         what: "6,000 durable metadata changes a second by four users of the library, with p99 below 50 ms",

@@ -39,6 +39,8 @@ pub enum UpgradeRequest {
     /// The asking server wants to restart now. It is refused with `Busy` unless the cluster can
     /// spare it, and no other of its kind has just been allowed to.
     Turn,
+    /// Like `Status`, without the sessions. Storage nodes ask it.
+    Protocol,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -20,6 +20,7 @@ use parking_lot::Mutex;
 
 use super::damage::wall_clock;
 use super::directory_error::Step;
+use crate::store::ChunkStore;
 
 const PREFIX: &str = "aside-";
 
@@ -91,13 +92,21 @@ fn with_prefix(data: &Path, prefix: &str) -> io::Result<Vec<PathBuf>> {
 }
 
 pub(super) fn size_bytes(directory: &Path) -> u64 {
-    std::fs::read_dir(directory).map_or(0, |entries| {
-        entries
-            .flatten()
-            .filter_map(|entry| entry.metadata().ok())
-            .map(|metadata| metadata.len())
-            .sum()
-    })
+    // To ask for the size of every segment would take a full hard disk minutes. They are equal.
+    let (mut segments, mut segment_bytes, mut others) = (0, 0, 0);
+    for entry in std::fs::read_dir(directory).into_iter().flatten().flatten() {
+        let size = || entry.metadata().map_or(0, |metadata| metadata.len());
+        if !entry.file_name().to_str().is_some_and(ChunkStore::is_segment) {
+            others += size();
+            continue;
+        }
+        segments += 1;
+        // A crash may have left the last one short.
+        if segments <= 2 {
+            segment_bytes = size().max(segment_bytes);
+        }
+    }
+    segments * segment_bytes + others
 }
 
 /// Size of everything in `data` that is set aside.

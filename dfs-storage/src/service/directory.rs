@@ -9,14 +9,18 @@ use dfs_disk::usable_bytes;
 
 use super::aside::{self, Aside};
 use super::directory_error::{DirectoryError, Step};
-use crate::store::ChunkStore;
+use crate::store::{ChunkStore, StoreFormat};
 
 /// The directory and its store have one version, so one upgrade covers both.
 const CURRENT: Format<'_> = Format {
     oldest: 5,
     // 6 only adds what snapshots need, which an older program must not meet.
-    upgrades: &[&[]],
+    // 7 adds a checkpoint that is compact, and that a start trusts.
+    upgrades: &[&[], &[]],
 };
+
+/// The format of the release before.
+const UNFINALIZED: Format<'_> = CURRENT.before_finalizing(1);
 
 const _: () = assert!(
     CURRENT.version() == ChunkStore::FORMAT_VERSION,
@@ -31,8 +35,22 @@ impl DataDirectory {
     /// Locks the directory for this node of this cluster; creates it if it is missing, and upgrades
     /// it if it has an earlier format.
     pub(crate) fn open(path: &Path, cluster: ClusterId, name: NodeName) -> Result<Self> {
-        let opened = LockedDirectory::open(CURRENT, path, cluster, name);
+        let opened = LockedDirectory::open_unfinalized((UNFINALIZED, CURRENT), path, cluster, name);
         opened.map(Self).map_err(|why| refusal(why, path, cluster, name))
+    }
+
+    /// The format that it had when it was opened.
+    pub(super) fn format(&self) -> StoreFormat {
+        if self.0.format() == CURRENT.version() {
+            StoreFormat::Current
+        } else {
+            StoreFormat::Previous
+        }
+    }
+
+    /// From now on, the release before refuses the directory.
+    pub(super) fn finalize(&self) -> Result<()> {
+        self.0.finalize(CURRENT).map_err(Step::Write.failed(self.path()))
     }
 
     /// Directory of the store.

@@ -21,6 +21,7 @@ mod damage_file;
 mod deletion;
 mod directory;
 mod directory_error;
+mod finalizing;
 mod handler;
 mod membership;
 mod mender;

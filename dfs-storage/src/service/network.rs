@@ -13,7 +13,9 @@ use dfs_common::timing::Link;
 use dfs_common::wire::Lane;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
-use dfs_common::{CertificateIssue, Error, MetaId, NodeName, Result, RoutingTable, RoutingVersion, StorageId};
+use dfs_common::{
+    CertificateIssue, Error, ErrorCode, MetaId, NodeName, Result, RoutingTable, RoutingVersion, StorageId,
+};
 use dfs_net::group::{HedgeWinner, Servers, hedge};
 use dfs_net::{BoxFuture, Urgency};
 use parking_lot::Mutex;
@@ -219,6 +221,12 @@ impl NodeNetwork {
                         let has_moved_on = self.meta.lock().guess() != first;
                         self.answered(Some(at).filter(|_| !(is_empty && has_moved_on)), response.routing());
                         return Ok(response);
+                    }
+                    // A server of protocol 36 does not know this request, and is none the worse.
+                    (_, Err(error))
+                        if error.code == ErrorCode::BadMessage && matches!(request, MetaRequest::Upgrade(_)) =>
+                    {
+                        return Err(error);
                     }
                     (at, Err(error)) => {
                         last = error;

@@ -152,6 +152,7 @@ fn open_held(options: &StorageOptions, held: HeldDirectory, owner: Owner) -> Res
         None => directory.capacity_bytes()?,
     };
     let options = StoreOptions {
+        format: directory.format(),
         new_store: draw_store_id()?,
         ..StoreOptions::new(owner.cluster, owner.id, capacity)
     };

@@ -39,7 +39,7 @@ const QUIET_TICK: Duration = Duration::from_millis(230);
 pub(super) struct RunningNode {
     pub(super) node: Arc<Node>,
     /// Keeps the directory locked while the node runs.
-    _directory: DataDirectory,
+    _directory: Arc<DataDirectory>,
     sync_thread: JoinHandle<()>,
     pub(super) tasks: tokio::task::JoinSet<()>,
 }
@@ -109,9 +109,12 @@ impl RunningNode {
             Arc::clone(&node),
             opened.directory.path().to_path_buf(),
         )));
+        let directory = Arc::new(opened.directory);
+        let finalizing = super::finalizing::run(Arc::clone(&node), Arc::clone(&directory));
+        tasks.spawn(dfs_tasks::erased(finalizing));
         Ok(Self {
             node,
-            _directory: opened.directory,
+            _directory: directory,
             sync_thread,
             tasks,
         })

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::damage::Rot;
 use super::node::Node;
-use crate::store::StoreError;
+use crate::store::{HeaderCheck, StoreError};
 
 /// While clients use the disk, a requested round reads for 1/`YIELD_SHARE` of the time.
 const YIELD_SHARE: u32 = 4;
@@ -74,6 +74,7 @@ pub(crate) async fn run(node: Arc<Node>) {
 
 async fn round(node: &Arc<Node>) {
     check_files(node).await;
+    check_headers(node).await;
     let mut after: Option<(ChainId, ChunkId)> = None;
     while !node.stopping.is_cancelled() && node.current_fault().is_none() {
         let listed = node.store.chunks_after(after, LIST_CHUNKS);
@@ -128,14 +129,34 @@ async fn check_chunk(node: &Arc<Node>, chunk: ChunkId) {
     }
 }
 
+/// Checks the segment headers that the start has trusted.
+async fn check_headers(node: &Arc<Node>) {
+    while node.current_fault().is_none() {
+        let (store, start) = (node.store.clone(), Instant::now());
+        match dfs_tasks::spawn_blocking(move || store.check_header()).await {
+            Ok(Ok(Some(HeaderCheck::Sound))) => {}
+            Ok(Ok(Some(HeaderCheck::Rebuilt(what)))) => note_rebuilt(node, what),
+            Ok(Err(error)) => tracing::warn!(%error, "a segment's header was not checked"),
+            Ok(Ok(None)) | Err(_) => return,
+        }
+        if !node.is_running_after(start.elapsed() * (YIELD_SHARE - 1)).await {
+            return;
+        }
+    }
+}
+
+fn note_rebuilt(node: &Node, what: String) {
+    tracing::error!(what, "damaged on this disk; rewritten");
+    node.damage.note_structure(FoundBy::Scrub, what, DamageOutcome::Rebuilt);
+}
+
 /// Checks the store's own files. Damaged ones are rewritten from memory.
 async fn check_files(node: &Arc<Node>) {
     let store = node.store.clone();
     match dfs_tasks::spawn_blocking(move || store.check_files()).await {
         Ok(Ok(rebuilt)) => {
             for what in rebuilt {
-                tracing::error!(what, "damaged on this disk; rewritten");
-                node.damage.note_structure(FoundBy::Scrub, what, DamageOutcome::Rebuilt);
+                note_rebuilt(node, what);
             }
         }
         Ok(Err(error)) => tracing::warn!(%error, "the store's own files were not checked"),

@@ -69,7 +69,7 @@ impl Extent {
     }
 
     /// Whether its blocks lie within their record. Reads compute their offsets from that.
-    fn is_possible(&self) -> bool {
+    pub(super) fn is_possible(&self) -> bool {
         let blocks = u32::from(self.blocks);
         is_run(self.first, blocks, self.last_length_bytes.into())
             && u32::from(self.skip) + blocks <= self.record_blocks.into()
@@ -179,6 +179,43 @@ pub(super) enum Health {
     Incomplete,
 }
 
+impl Health {
+    pub(super) const fn code(self) -> u16 {
+        match self {
+            Self::Sound => 0,
+            Self::Rotten => 1,
+            Self::Incomplete => 2,
+        }
+    }
+
+    pub(super) const fn from_code(code: u16) -> Self {
+        match code {
+            0 => Self::Sound,
+            1 => Self::Rotten,
+            _ => Self::Incomplete,
+        }
+    }
+}
+
+/// The part of an [`Entry`] that has a fixed size.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub(super) struct Head {
+    pub(super) version: ChunkVersion,
+    pub(super) lsn: Lsn,
+    pub(super) trimmed: ChunkVersion,
+    pub(super) cut: CutEpoch,
+    pub(super) stamp: HybridClock,
+    pub(super) removed: bool,
+    pub(super) health: Health,
+}
+
+impl Head {
+    /// Whether it is the tombstone of a removed file.
+    pub(super) fn is_purged(&self) -> bool {
+        self.removed && self.cut == CutEpoch::GONE
+    }
+}
+
 /// One chunk.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub(super) struct Entry {
@@ -209,14 +246,21 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    /// Whether it is the tombstone of a removed file.
-    pub(super) fn is_purged(&self) -> bool {
-        self.removed && self.cut == CutEpoch::GONE
+    pub(super) const fn head(&self) -> Head {
+        Head {
+            version: self.version,
+            lsn: self.lsn,
+            trimmed: self.trimmed,
+            cut: self.cut,
+            stamp: self.stamp,
+            removed: self.removed,
+            health: self.health,
+        }
     }
 
-    /// The same, and no snapshot has any of its blocks.
+    /// Whether it is the tombstone of a removed file, and no snapshot has any of its blocks.
     pub(super) fn is_gone(&self) -> bool {
-        self.is_purged() && !self.has_kept()
+        self.head().is_purged() && !self.has_kept()
     }
 
     /// Records version, request and origin of a mutation that takes effect.
@@ -280,7 +324,8 @@ impl Entry {
         meta.0
     }
 
-    /// Encodes the entry with its version and its place in the log, as a checkpoint has it.
+    /// Encodes the entry with its version and its place in the log, as a checkpoint of format 6
+    /// has it.
     pub(super) fn encode_placed(&self, out: &mut Writer) {
         out.version(self.version);
         out.u64(self.lsn.0);
@@ -305,11 +350,7 @@ impl Entry {
     /// Encodes the body of a `State` record.
     pub(super) fn encode(&self, out: &mut Writer) {
         out.u16(u16::from(self.removed) * REMOVED + u16::from(!self.pins.is_empty()) * HAS_PINS);
-        out.u16(match self.health {
-            Health::Sound => 0,
-            Health::Rotten => 1,
-            Health::Incomplete => 2,
-        });
+        out.u16(self.health.code());
         out.version(self.trimmed);
         out.cut(self.cut);
         out.stamp(self.stamp);
@@ -337,11 +378,7 @@ impl Entry {
     pub(super) fn decode(reader: &mut Reader<'_>) -> Option<Self> {
         let length = reader.0.len();
         let flags = reader.u16()?;
-        let health = match reader.u16()? {
-            0 => Health::Sound,
-            1 => Health::Rotten,
-            _ => Health::Incomplete,
-        };
+        let health = Health::from_code(reader.u16()?);
         let (trimmed, cut, stamp) = (reader.version()?, reader.cut()?, reader.stamp()?);
         let earlier = reader.u32()?;
         if earlier as usize > MAX_EARLIER_EPOCHS {

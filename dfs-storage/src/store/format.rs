@@ -22,9 +22,9 @@ use dfs_common::{
 };
 
 /// Version of the store's directory.
-pub(super) const FORMAT_VERSION: u32 = 6;
-/// The version in each of its files. Format 6 only adds flags, and the directory's own version
-/// keeps older programs away from them.
+pub(super) const FORMAT_VERSION: u32 = 7;
+/// The version in superblock and segments. Format 6 only adds flags to them, and the directory's
+/// own version keeps older programs away from those.
 pub(super) const FILE_VERSION: u32 = 5;
 /// A flag of a record: its last two lengths follow from its blocks, and its generation is in their
 /// place.
@@ -101,6 +101,11 @@ impl Writer {
         self.u32(id.channel);
         self.u64(id.sequence.0);
     }
+
+    pub(super) fn slots(&mut self, slots: impl Iterator<Item = u32> + Clone) {
+        self.u32(slots.clone().count() as u32);
+        slots.for_each(|slot| self.u32(slot));
+    }
 }
 
 /// Reads fixed-width integers; `None` once the bytes run out.
@@ -154,6 +159,10 @@ impl Reader<'_> {
             channel: self.u32()?,
             sequence: SequenceNumber(self.u64()?),
         })
+    }
+
+    pub(super) fn slots(&mut self) -> Option<Vec<u32>> {
+        (0..self.u32()?).map(|_| self.u32()).collect()
     }
 }
 

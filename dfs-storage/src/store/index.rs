@@ -5,7 +5,7 @@
 //! time and in recovery alike, so that a checkpoint and a replay agree.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::{Bound, Range};
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use dfs_common::wire::storage::{Origin, PinMark};
 use dfs_common::{ChainId, ChunkId, ChunkVersion};
 use dfs_disk::DiskFile;
 
-use super::entry::{Entry, Extent, Health, replace};
+use super::entry::{Entry, Extent, Head, Health, replace};
 use super::format::{Lsn, RECORD_HEADER_BYTES, Sequence};
 use super::table::{StoredEntry, Table};
 
@@ -139,8 +139,23 @@ impl Index {
         Some(self.chunks.find(chunk)?.0)
     }
 
+    pub(super) fn stored(&self, chunk: ChunkId) -> Option<&StoredEntry> {
+        Some(self.chunks.find(chunk)?.1)
+    }
+
     pub(super) fn get(&self, chunk: ChunkId) -> Option<Cow<'_, Entry>> {
-        Some(self.chunks.find(chunk)?.1.entry())
+        self.stored(chunk).map(StoredEntry::entry)
+    }
+
+    /// Cheaper than [`Self::get`].
+    pub(super) fn head(&self, chunk: ChunkId) -> Option<Head> {
+        self.stored(chunk).map(StoredEntry::head)
+    }
+
+    /// The chunks that have lost a mutation.
+    pub(super) fn incomplete(&self) -> impl Iterator<Item = ChunkId> {
+        let all = self.after(None);
+        all.filter_map(|(_, chunk, stored)| (stored.head().health == Health::Incomplete).then_some(chunk))
     }
 
     pub(super) fn edit_health(&mut self, chunk: ChunkId, change: impl FnOnce(&mut Health)) {
@@ -153,7 +168,7 @@ impl Index {
         let of_chain = self.gone.range((chain, ChunkId::default())..);
         of_chain
             .take_while(move |(of, _)| *of == chain)
-            .filter_map(|key| Some((key.1, self.get(key.1)?.version)))
+            .filter_map(|key| Some((key.1, self.head(key.1)?.version)))
     }
 
     pub(super) fn pinned_after(
@@ -182,11 +197,8 @@ impl Index {
     pub(super) fn after(
         &self,
         after: Option<(ChainId, ChunkId)>,
-    ) -> impl Iterator<Item = (ChainId, ChunkId, Cow<'_, Entry>)> {
-        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
-        self.chunks
-            .from(from)
-            .map(|(chain, chunk, stored)| (chain, chunk, stored.entry()))
+    ) -> impl Iterator<Item = (ChainId, ChunkId, &StoredEntry)> {
+        self.chunks.from(after.map_or(Bound::Unbounded, Bound::Excluded))
     }
 
     /// Chunks of one chain after `after`.
@@ -194,7 +206,7 @@ impl Index {
         &self,
         chain: ChainId,
         after: Option<ChunkId>,
-    ) -> impl Iterator<Item = (ChunkId, Cow<'_, Entry>)> {
+    ) -> impl Iterator<Item = (ChunkId, &StoredEntry)> {
         self.chain_from(chain, after.map_or(Bound::Unbounded, Bound::Excluded))
     }
 
@@ -203,7 +215,7 @@ impl Index {
         &self,
         chain: ChainId,
         from: Bound<ChunkId>,
-    ) -> impl Iterator<Item = (ChunkId, Cow<'_, Entry>)> {
+    ) -> impl Iterator<Item = (ChunkId, &StoredEntry)> {
         let from = match from {
             Bound::Unbounded => Bound::Included((chain, ChunkId::default())),
             bound => bound.map(|chunk| (chain, chunk)),
@@ -211,7 +223,7 @@ impl Index {
         self.chunks
             .from(from)
             .take_while(move |(of, ..)| *of == chain)
-            .map(|(_, chunk, stored)| (chunk, stored.entry()))
+            .map(|(_, chunk, stored)| (chunk, stored))
     }
 
     fn account<'a>(&mut self, taken: impl IntoIterator<Item = &'a Extent>, put: impl IntoIterator<Item = &'a Extent>) {
@@ -240,32 +252,35 @@ impl Index {
     }
 
     /// Recomputes all counts of live data. Call it after a recovery, when all segments are known.
-    pub(super) fn recount(&mut self) {
-        for segment in self.segments.values_mut() {
-            segment.live_bytes = 0;
-        }
-        self.live_bytes = 0;
-        self.live_chunks = 0;
-        for (.., stored) in self.chunks.from(Bound::Unbounded) {
+    /// Returns the chunks that have blocks in a missing segment.
+    pub(super) fn recount(&mut self) -> Vec<ChunkId> {
+        // There is a lookup for every extent, and this is quicker than the tree.
+        let mut live: HashMap<Sequence, u64> = self.segments.keys().map(|&sequence| (sequence, 0)).collect();
+        let mut lost = Vec::new();
+        (self.live_bytes, self.live_chunks) = (0, 0);
+        for (_, chunk, stored) in self.chunks.from(Bound::Unbounded) {
             let entry = stored.entry();
+            let mut count = |sequence, bytes| {
+                self.live_bytes += bytes;
+                live.get_mut(&sequence).map(|live| *live += bytes)
+            };
+            count(entry.base, u64::from(entry.base_bytes));
+            let missing = entry
+                .all_extents()
+                .filter(|it| count(it.sequence, it.cost_bytes()).is_none());
+            if missing.count() > 0 {
+                lost.push(chunk);
+            }
             self.live_chunks += u64::from(!entry.removed);
-            self.live_bytes += u64::from(entry.base_bytes);
-            if let Some(segment) = self.segments.get_mut(&entry.base) {
-                segment.live_bytes += u64::from(entry.base_bytes);
-            }
-            for extent in entry.all_extents() {
-                self.live_bytes += extent.cost_bytes();
-                if let Some(segment) = self.segments.get_mut(&extent.sequence) {
-                    segment.live_bytes += extent.cost_bytes();
-                }
-            }
         }
+        for (sequence, segment) in &mut self.segments {
+            segment.live_bytes = live[sequence];
+        }
+        lost
     }
 
     /// Inserts a chunk from a checkpoint or a `State` record.
-    pub(super) fn restore(&mut self, chain: ChainId, chunk: ChunkId, entry: impl Into<StoredEntry>) {
-        let stored = entry.into();
-        let entry = stored.entry();
+    pub(super) fn restore(&mut self, chain: ChainId, chunk: ChunkId, entry: &Entry) {
         self.live_chunks += u64::from(!entry.removed);
         if entry.is_gone() {
             self.gone.insert((chain, chunk));
@@ -273,7 +288,7 @@ impl Index {
         if entry.has_kept() {
             self.pinned.insert((chain, chunk));
         }
-        self.chunks.insert(chain, chunk, stored);
+        self.chunks.insert(chain, chunk, entry);
     }
 
     /// Applies one record. Records have to come in log order.
@@ -297,7 +312,7 @@ impl Index {
                 entry.base = sequence;
                 self.account([], entry.all_extents());
                 self.add_live(sequence, u64::from(entry.base_bytes));
-                self.restore(chain, chunk, entry);
+                self.restore(chain, chunk, &entry);
             }
             IndexChange::Write(_) | IndexChange::Punch(_) | IndexChange::Remove => {
                 // A chunk belongs to one chain; the caller has checked that.
@@ -311,7 +326,7 @@ impl Index {
                         ..Entry::default()
                     };
                     let change = mutate(&mut entry);
-                    self.chunks.insert(chain, chunk, entry.into());
+                    self.chunks.insert(chain, chunk, &entry);
                     self.add_live(sequence, RECORD_HEADER_BYTES as u64);
                     change
                 });
@@ -354,7 +369,7 @@ mod tests {
             ChainId(1),
             ChunkId::new(dfs_common::DataId::numbered(7), dfs_common::ChunkIndex(0)),
         );
-        index.restore(chain, chunk, Entry::default());
+        index.restore(chain, chunk, &Entry::default());
         assert_eq!(index.live_chunks(), 1);
         index.forget(chunk);
         assert_eq!(index.live_chunks(), 0);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use dfs_disk::{Disk, DiskFile};
 
+use super::changed::TrustedSlots;
 use super::error::StoreError;
 use super::format::{
     DATA_START, Lsn, RECORD_HEADER_BYTES, RecordHeader, SEGMENT_HEADER_BYTES, SegmentHeader, SegmentHeaderRead,
@@ -12,7 +13,7 @@ use super::format::{
 };
 use super::index::SegmentFile;
 use super::scan::{Scan, scan};
-use super::segments::{FreeSegment, Geometry, segment_name, segment_slot, write_synced};
+use super::segments::{FreeSegment, Geometry, free_header, segment_name, segment_slot, write_synced};
 use super::types::{RecoveryReport, Rot};
 
 /// How many sequence numbers are tried to restore a damaged header, newest first. They cover weeks
@@ -30,13 +31,15 @@ pub(super) struct Inventory {
     pub(super) used: BTreeMap<Sequence, UsedSegment>,
     pub(super) free: VecDeque<FreeSegment>,
     pub(super) damaged: Vec<(u32, Arc<dyn DiskFile>)>,
+    /// Those of `used` whose headers were not read, and have only their sequence.
+    pub(super) unchecked: Vec<Sequence>,
     pub(super) slots: u32,
     pub(super) next_slot: u32,
     pub(super) durable: Lsn,
     pub(super) next_sequence: Sequence,
 }
 
-pub(super) fn inventory(disk: &dyn Disk, geometry: &Geometry) -> Result<Inventory, StoreError> {
+pub(super) fn inventory(disk: &dyn Disk, geometry: &Geometry, trusted: &TrustedSlots) -> Result<Inventory, StoreError> {
     let names = disk
         .list()
         .map_err(|error| StoreError::io("listing the store's directory", error))?;
@@ -47,12 +50,23 @@ pub(super) fn inventory(disk: &dyn Disk, geometry: &Geometry) -> Result<Inventor
         free: VecDeque::new(),
         damaged: Vec::new(),
         slots: slots.len() as u32,
-        next_slot: slots.last().map_or(0, |slot| slot + 1),
+        unchecked: Vec::new(),
+        // A trusted slot may have been removed. A new file of its name would be trusted too.
+        next_slot: slots.iter().chain(trusted.keys()).max().map_or(0, |slot| slot + 1),
         durable: Lsn::default(),
         next_sequence: Sequence(1),
     };
+    let mut trusted_free = Vec::new();
     for slot in slots {
         let name = segment_name(slot);
+        if let Some(&sequence) = trusted.get(&slot) {
+            let file = disk.open_later(&name);
+            match sequence {
+                None => trusted_free.push(FreeSegment { slot, file }),
+                Some(sequence) => out.add_unchecked(geometry, SegmentFile { slot, sequence, file }),
+            }
+            continue;
+        }
         let io = |error| StoreError::io(format!("opening {name}"), error);
         let file = disk.open(&name).map_err(io)?;
         if file.size_bytes().map_err(io)? < u64::from(geometry.segment_size_bytes) {
@@ -87,7 +101,20 @@ pub(super) fn inventory(disk: &dyn Disk, geometry: &Geometry) -> Result<Inventor
             }
         }
     }
+    out.free.extend(trusted_free);
     Ok(out)
+}
+
+impl Inventory {
+    fn add_unchecked(&mut self, geometry: &Geometry, file: SegmentFile) {
+        let header = SegmentHeader {
+            state: SegmentState::Used,
+            ..free_header(geometry, file.slot, file.sequence, Lsn::default())
+        };
+        self.unchecked.push(file.sequence);
+        let file = Arc::new(file);
+        self.used.insert(file.sequence, UsedSegment { header, file });
+    }
 }
 
 pub(super) fn scan_segment(found: &UsedSegment, geometry: &Geometry) -> Result<Scan, StoreError> {
@@ -102,7 +129,12 @@ pub(super) fn scan_segment(found: &UsedSegment, geometry: &Geometry) -> Result<S
 
 /// Restores the unreadable header of a segment from its first record. The checksum of that record
 /// matches only the segment's own sequence, so the sequence is found by trying the `unused` ones.
-fn header_from_record(bytes: &[u8], geometry: &Geometry, slot: u32, unused: &[u64]) -> Option<SegmentHeader> {
+pub(super) fn header_from_record(
+    bytes: &[u8],
+    geometry: &Geometry,
+    slot: u32,
+    unused: &[u64],
+) -> Option<SegmentHeader> {
     let start = DATA_START;
     unused.iter().rev().find_map(|&sequence| {
         let sequence = Sequence(sequence);

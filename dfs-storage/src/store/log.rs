@@ -21,6 +21,7 @@ use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, DiskCall, Meaning, 
 use dfs_disk::{Disk, meaning};
 use parking_lot::{Condvar, Mutex, MutexGuard, RwLock};
 
+use super::changed::ChangedSlots;
 use super::entry::Extent;
 use super::error::StoreError;
 use super::fault::{Fault, Shortage};
@@ -32,7 +33,7 @@ use super::index::{Index, IndexChange, Publication, Segment, SegmentEnd, Segment
 use super::quiet::Quiet;
 use super::segments::{FreeSegment, Geometry, RESERVE_SEGMENTS, segment_name};
 use super::start::Start;
-use super::types::{StoreOptions, Urgency};
+use super::types::{StoreFormat, StoreOptions, Urgency};
 
 /// Zeros are written ahead of small records in steps of this size, or of this part of a segment.
 const CLEARED_BYTES: u32 = 128 << 10;
@@ -105,13 +106,19 @@ pub(super) struct State {
     /// Upper bound of `slots`, derived from the capacity.
     pub(super) max_slots: u32,
     pub(super) next_slot: u32,
-    next_sequence: Sequence,
+    pub(super) next_sequence: Sequence,
+    pub(super) format: StoreFormat,
     pub(super) fault: Option<Fault>,
     /// The disk had no room for the last segment that was to be created.
     pub(super) disk_full: bool,
     pub(super) since_checkpoint_bytes: u64,
     /// Last record that the checkpoint on disk is certain to include.
     pub(super) checkpointed: Lsn,
+    pub(super) checkpoint_bytes: u64,
+    /// No free segment names a later record as durable.
+    pub(super) freed_at: Lsn,
+    /// Segments whose headers nobody has read since the start.
+    pub(super) unchecked: Vec<Sequence>,
     pub(super) since_maintain_bytes: u64,
     /// Bytes appended since the store was opened.
     pub(super) appended_bytes: u64,
@@ -142,6 +149,9 @@ pub(super) struct Log {
     pub(super) making_room: Arc<()>,
     pub(super) at_rest_after: Duration,
     pub(super) checkpoint_interval_bytes: u64,
+    pub(super) headers_read_max: u32,
+    /// Locked after `state`, if both are.
+    pub(super) changed_slots: Mutex<ChangedSlots>,
 }
 
 struct Reservation {
@@ -158,10 +168,15 @@ impl Log {
         geometry: Geometry,
         max_slots: u32,
         mut index: Index,
-        mut start: Start,
+        (mut start, mut changed_slots): (Start, ChangedSlots),
         options: &StoreOptions,
     ) -> Result<Self, StoreError> {
         start.make_reserve(&*disk, &geometry, max_slots)?;
+        if let (None, Some(next)) = (&start.active, start.free.front()) {
+            let admitted = changed_slots.admit(&*disk, next.slot, std::iter::empty());
+            let checked = admitted.and_then(|()| geometry.check_size(&*next.file));
+            checked.map_err(StoreError::unwritten("beginning a log segment", DiskCall::Name))?;
+        }
         let (active, offset) = start.open_last(&geometry, max_slots, &mut index)?;
         active
             .file
@@ -170,7 +185,7 @@ impl Log {
         Ok(Self {
             disk,
             geometry,
-            state: Mutex::new(State::new(start, active, offset, max_slots)),
+            state: Mutex::new(State::new(start, active, offset, max_slots, options.format)),
             changed: Condvar::new(),
             shortage: Mutex::default(),
             patience: options.patience,
@@ -180,7 +195,14 @@ impl Log {
             making_room: Arc::default(),
             at_rest_after: options.at_rest_after,
             checkpoint_interval_bytes: options.checkpoint_interval_bytes,
+            headers_read_max: options.headers_read_max,
+            changed_slots: Mutex::new(changed_slots),
         })
+    }
+
+    /// Free segments that can be begun without a write to the list of changed ones.
+    pub(super) const fn slots_ahead(&self) -> usize {
+        self.headers_read_max as usize / 16
     }
 
     pub(super) fn disk(&self) -> &dyn Disk {
@@ -277,7 +299,7 @@ impl Log {
         let lsn = state.next;
         assert!(state.durable < lsn, "a record is durable before it is written");
         let before = state.pending_chunks.get(&draft.chunk).map_or_else(
-            || self.index.read().get(draft.chunk).map(|entry| entry.version),
+            || self.index.read().head(draft.chunk).map(|head| head.version),
             |&(_, version)| version,
         );
         let after = match draft.kind {
@@ -362,7 +384,11 @@ impl Log {
             durable: state.durable,
         };
         let doing = "beginning a log segment";
-        let opened = segment.file.keep_open().map_err(|error| (DiskCall::Name, error));
+        let next = state.free.iter().take(self.slots_ahead()).map(|it| it.slot);
+        let admitted = self.changed_slots.lock().admit(self.disk(), segment.slot, next);
+        let opened = admitted.and_then(|()| segment.file.keep_open());
+        let opened = opened.and_then(|()| self.geometry.check_size(&*segment.file));
+        let opened = opened.map_err(|error| (DiskCall::Name, error));
         let began = opened.and_then(|()| {
             let written = segment.file.write_at(0, &[&header.encode()]);
             written.map_err(|error| (DiskCall::Write, error))
@@ -579,7 +605,7 @@ impl Log {
 }
 
 impl State {
-    fn new(start: Start, active: Arc<SegmentFile>, offset: u32, max_slots: u32) -> Self {
+    fn new(start: Start, active: Arc<SegmentFile>, offset: u32, max_slots: u32, format: StoreFormat) -> Self {
         Self {
             dirty: vec![Dirty {
                 file: Arc::clone(&active),
@@ -604,7 +630,11 @@ impl State {
             next_sequence: start.next_sequence,
             fault: None,
             disk_full: start.disk_full,
-            since_checkpoint_bytes: 0,
+            format,
+            since_checkpoint_bytes: start.replayed_bytes,
+            checkpoint_bytes: start.checkpoint_bytes,
+            freed_at: start.last,
+            unchecked: start.unchecked,
             checkpointed: start.checkpointed,
             since_maintain_bytes: 0,
             appended_bytes: 0,

@@ -1,4 +1,4 @@
-//! Checkpoints and compaction, a bounded step at a time.
+//! Upkeep of the log, a bounded step at a time.
 //!
 //! Compaction copies a segment's live blocks to the end of the log (`Data` records), and then
 //! writes one `State` record per chunk, which says where the whole chunk is now. That record
@@ -15,7 +15,6 @@ use dfs_common::wire::storage::BlockRun;
 use dfs_common::{ChainId, ChunkId, ChunkVersion, DiskCall, Meaning, Scarce};
 use dfs_disk::meaning;
 
-use super::checkpoint::{self, CHECKPOINT_FILE, Chunks, SegmentEntry};
 use super::entry::Extent;
 use super::error::StoreError;
 use super::format::{DATA_START, Kind, SEGMENT_HEADER_BYTES, SegmentHeader, SegmentHeaderRead, Sequence};
@@ -115,8 +114,7 @@ impl Log {
             state.check()?;
             // Other programs may have freed space on the disk.
             state.disk_full = false;
-            let due = state.since_checkpoint_bytes >= self.checkpoint_interval_bytes;
-            (due, state.appended_bytes, state.slots)
+            (self.is_checkpoint_due(&state), state.appended_bytes, state.slots)
         };
         let bound = u64::from(self.geometry.segment_size_bytes) / QUIET_FRACTION;
         let at_rest = quiet.look(appended, bound) >= self.at_rest_after;
@@ -188,7 +186,7 @@ impl Log {
     fn give_back(&self) -> Result<bool, StoreError> {
         let (surplus, is_covered) = {
             let state = self.lock();
-            (state.surplus(), state.checkpointed >= state.published)
+            (state.surplus(), state.checkpointed >= state.freed_at)
         };
         if surplus == 0 || !(is_covered || self.write_checkpoint()?) {
             return Ok(false);
@@ -271,15 +269,14 @@ impl Log {
             .filter(|(sequence, segment)| {
                 **sequence != active && segment.staged == 0 && !segment.rotten && segment.live_bytes < limit
             })
-            .filter_map(|(_, segment)| {
-                segment.sealed.map(|sealed| Victim {
-                    file: Arc::clone(&segment.file),
-                    sealed,
-                    live_bytes: segment.live_bytes,
-                    urgent: short,
-                })
-            })
-            .min_by_key(|victim| victim.live_bytes);
+            .filter_map(|(_, segment)| Some((segment, segment.sealed?)))
+            .min_by_key(|(segment, _)| segment.live_bytes)
+            .map(|(segment, sealed)| Victim {
+                file: Arc::clone(&segment.file),
+                sealed,
+                live_bytes: segment.live_bytes,
+                urgent: short,
+            });
         drop(index);
         if best.as_ref().is_some_and(|victim| victim.sealed.last > durable) {
             self.sync()?;
@@ -287,7 +284,7 @@ impl Log {
         Ok(best)
     }
 
-    fn mark_rotten(&self, sequence: Sequence) {
+    pub(super) fn mark_rotten(&self, sequence: Sequence) {
         if let Some(segment) = self.index.write().segments.get_mut(&sequence) {
             segment.rotten = true;
         }
@@ -422,7 +419,12 @@ impl Log {
         for file in ready {
             let header = free_header(&self.geometry, file.slot, file.sequence, durable).encode();
             let doing = "giving back a log segment";
-            let opened = file.file.keep_open().map_err(|error| (DiskCall::Name, error));
+            let admitted = self
+                .changed_slots
+                .lock()
+                .admit(self.disk(), file.slot, std::iter::empty());
+            let opened = admitted.and_then(|()| file.file.keep_open());
+            let opened = opened.map_err(|error| (DiskCall::Name, error));
             let written = opened.and_then(|()| {
                 let written = file.file.write_at(0, &[&header]);
                 written.map_err(|error| (DiskCall::Write, error))
@@ -442,78 +444,11 @@ impl Log {
                 slot: file.slot,
                 file: Arc::clone(&file.file),
             };
-            self.lock().free.push_front(segment);
+            let mut state = self.lock();
+            state.free.push_front(segment);
+            state.freed_at = durable;
             given_back += u64::from(self.geometry.segment_size_bytes);
         }
         Ok(given_back)
-    }
-
-    /// Whether the checkpoint on disk is usable. A missing one counts as sound.
-    pub(super) fn checkpoint_is_sound(&self) -> Result<bool, StoreError> {
-        let _one = self.maintenance.lock();
-        match self.disk().read_file(CHECKPOINT_FILE) {
-            Ok(bytes) => Ok(checkpoint::decode(&bytes).is_some()),
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(true),
-            Err(error) => Err(StoreError::io("reading the checkpoint", error)),
-        }
-    }
-
-    /// Writes a checkpoint now.
-    pub(super) fn checkpoint(&self) -> Result<(), StoreError> {
-        let _one = self.maintenance.lock();
-        self.write_checkpoint().map(drop)
-    }
-
-    /// Writes a checkpoint. Returns `false` if the disk has no room for it now.
-    fn write_checkpoint(&self) -> Result<bool, StoreError> {
-        let (published, replay_from, appended) = {
-            let state = self.lock();
-            state.check()?;
-            (state.published, state.replay_from(), state.since_checkpoint_bytes)
-        };
-        let mut chunks = Chunks::default();
-        while chunks.take(&self.index.read()) {}
-        // The copied chunks may be newer than `published`, and a checkpoint must not contain
-        // anything that is not durable.
-        let durable = self.sync()?;
-        let next_sequence = Sequence(self.lock().active_sequence().0 + 1);
-        let segments = self
-            .index
-            .read()
-            .segments
-            .range(..replay_from)
-            .filter_map(|(&sequence, segment)| {
-                let entry = SegmentEntry {
-                    slot: segment.file.slot,
-                    sealed: segment.sealed?,
-                    rotten: segment.rotten,
-                };
-                Some((sequence, entry))
-            })
-            .collect();
-        let header = checkpoint::Header {
-            cluster: self.geometry.cluster,
-            node: self.geometry.node,
-            published,
-            durable,
-            replay_from,
-            next_sequence,
-        };
-        let [front, head, body] = checkpoint::encode(&header, &segments, chunks);
-        match self.disk().replace(CHECKPOINT_FILE, &[&front, &head, &body]) {
-            Ok(()) => {
-                let mut state = self.lock();
-                state.checkpointed = published;
-                state.since_checkpoint_bytes = state.since_checkpoint_bytes.saturating_sub(appended);
-                Ok(true)
-            }
-            // The checkpoint is only a cache: the log alone is enough.
-            Err(error) if meaning(DiskCall::Name, &error) != Meaning::Broken => {
-                tracing::warn!(%error, "no checkpoint could be made: the next start reads more of the log");
-                self.lock().since_checkpoint_bytes = 0;
-                Ok(false)
-            }
-            Err(error) => Err(self.poison("writing the checkpoint", error)),
-        }
     }
 }

@@ -7,22 +7,27 @@
 //!
 //! Why a log: writes are sequential, one fdatasync covers all waiting callers, a crash cannot tear
 //! a block that is overwritten, and a small file costs one append. `format` defines the bytes,
-//! `log` orders the writes, `recovery` rebuilds the index, and `maintain` does checkpoints and
-//! compaction.
+//! `log` orders the writes, `recovery` rebuilds the index, and `maintain` compacts and has
+//! `checkpointing` save the index.
 
 pub mod adopt;
+mod changed;
 mod checkpoint;
+mod checkpointing;
 mod entry;
 mod error;
 mod fault;
 mod format;
+mod headers;
 mod index;
 mod install;
 mod inventory;
 mod log;
 mod maintain;
 mod mend;
+mod packed;
 mod pins;
+mod queries;
 mod quiet;
 mod read;
 mod recovery;
@@ -38,30 +43,21 @@ mod trouble;
 mod types;
 mod unpin;
 
-use std::borrow::Cow;
 use std::io;
-use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use dfs_common::planted::{self, Bug};
-use dfs_common::units::{BLOCK_SIZE_BYTES, DEFAULT_CHUNK_SIZE_BYTES};
-use dfs_common::wire::storage::{
-    BlockRun, ChunkMemory, ChunkState, ChunkSummary, FileRun, FileRuns, Mutation, Origin, RunsWanted,
-};
-use dfs_common::{
-    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVector, ChunkVersion, CutEpoch, DataId, HybridClock, LiveSnapshots,
-    RequestId, Scarce, SnapshotId, StoreId,
-};
+use dfs_common::wire::storage::{BlockRun, ChunkSummary, Mutation, Origin};
+use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, Scarce, StoreId};
 use dfs_disk::Disk;
-use dfs_replica::RunsQuery;
 
+use self::changed::CHANGED_FILE;
 use self::checkpoint::CHECKPOINT_FILE;
-use self::entry::{Entry, Extent, Health};
+use self::entry::Extent;
 use self::fault::POISON_FILE;
 use self::format::{Kind, Superblock, checksums, payload_bytes};
-use self::index::{Index, IndexChange};
+use self::index::IndexChange;
 use self::install::check_blocks;
 use self::log::{Draft, Log};
 use self::segments::{Geometry, RESERVE_SEGMENTS, segment_slot};
@@ -69,22 +65,11 @@ use self::superblock::{SUPERBLOCK_COPY_FILE, SUPERBLOCK_FILE, heal_superblock, s
 use self::types::Urgency;
 
 pub use error::StoreError;
+pub use headers::HeaderCheck;
 pub use types::{
     ChunkRead, DigestOf, MaintainReport, REMEMBERED_REQUESTS, RecoveryReport, Rot, SEGMENT_SIZE_BYTES, Selection,
-    StoreOptions, Usage,
+    StoreFormat, StoreOptions, Usage,
 };
-
-/// Chunks of a data id at or after `from`, tombstones included.
-fn of_data(
-    index: &Index,
-    chain: ChainId,
-    data: DataId,
-    from: ChunkIndex,
-) -> impl Iterator<Item = (ChunkId, Cow<'_, Entry>)> {
-    index
-        .chain_from(chain, Bound::Included(ChunkId::new(data, from)))
-        .take_while(move |(chunk, _)| chunk.data == data)
-}
 
 /// The fewest segments with which a store works.
 const MIN_SLOTS: u32 = RESERVE_SEGMENTS + 2;
@@ -124,6 +109,11 @@ impl ChunkStore {
     /// The file that marks a store as poisoned; see [`Self::poisoned`].
     pub const FAULT_MARK: &'static str = POISON_FILE;
 
+    /// Whether this is the name of a file of the log.
+    pub fn is_segment(name: &str) -> bool {
+        segment_slot(name).is_some()
+    }
+
     /// Returns why an earlier run condemned a store that is not open; `None` if none did.
     ///
     /// # Errors
@@ -143,8 +133,8 @@ impl ChunkStore {
         let io = |error| StoreError::io("emptying the store", error);
         let names = disk.list().map_err(io)?;
         let ours = |name: &&String| {
-            segment_slot(name).is_some()
-                || [SUPERBLOCK_FILE, SUPERBLOCK_COPY_FILE, CHECKPOINT_FILE].contains(&name.as_str())
+            Self::is_segment(name)
+                || [SUPERBLOCK_FILE, SUPERBLOCK_COPY_FILE, CHECKPOINT_FILE, CHANGED_FILE].contains(&name.as_str())
         };
         for name in names.iter().filter(ours) {
             disk.remove(name).map_err(io)?;
@@ -206,7 +196,8 @@ impl ChunkStore {
             tracing::error!(store = %geometry.store, "data in the store is lost: it gets a new id and catches up with its peers");
         }
         recovered.report.rebuilt.splice(0..0, rebuilt);
-        let log = Log::new(disk, geometry, max_slots, recovered.index, recovered.start, options)?;
+        let start = (recovered.start, recovered.changed_slots);
+        let log = Log::new(disk, geometry, max_slots, recovered.index, start, options)?;
         if recovered.checkpoint {
             log.checkpoint()?;
         }
@@ -347,201 +338,6 @@ impl ChunkStore {
         read::read(&self.log.index, chunk, selection, first, blocks)
     }
 
-    /// Version of a chunk: `NONE` if it is unknown, the last one if it was removed.
-    pub fn version(&self, chunk: ChunkId) -> ChunkVersion {
-        let index = self.log.index.read();
-        index.get(chunk).map_or(ChunkVersion::NONE, |entry| entry.version)
-    }
-
-    /// Version of a chunk, unless it is unknown or damaged.
-    pub fn sound_version(&self, chunk: ChunkId) -> Option<ChunkVersion> {
-        let index = self.log.index.read();
-        let entry = index.get(chunk)?;
-        (entry.health == Health::Sound).then_some(entry.version)
-    }
-
-    /// Version of the mutation that wrote a block; `NONE` for a hole.
-    pub fn block_version(&self, chunk: ChunkId, block: BlockIndex) -> ChunkVersion {
-        let index = self.log.index.read();
-        let end = block.0.saturating_add(1);
-        let extent = index
-            .get(chunk)
-            .and_then(|entry| entry::within(&entry.extents, block.0..end).next());
-        extent.map_or(ChunkVersion::NONE, |extent| extent.version)
-    }
-
-    /// Version that request `id` produced, if the chunk still remembers it.
-    pub fn remembered(&self, chunk: ChunkId, id: RequestId) -> Option<ChunkVersion> {
-        if planted::is(Bug::ChunkDedupeForgets) {
-            return None;
-        }
-        let index = self.log.index.read();
-        let entry = index.get(chunk)?;
-        let mut all = entry.remembered.iter().rev();
-        all.find(|entry| entry.id == id).map(|entry| entry.version)
-    }
-
-    /// What a copy of the chunk includes besides the data.
-    pub fn memory(&self, chunk: ChunkId) -> ChunkMemory {
-        self.history(chunk).0
-    }
-
-    /// The same, with the runs that each of its pins keeps.
-    pub fn history(&self, chunk: ChunkId) -> (ChunkMemory, Vec<(SnapshotId, BlockRun)>) {
-        let index = self.log.index.read();
-        let Some(entry) = index.get(chunk).filter(|_| !planted::is(Bug::CopyWithoutMemory)) else {
-            return Default::default();
-        };
-        let mut memory = entry.memory();
-        if planted::is(Bug::CopyWithoutCut) {
-            memory.cut = CutEpoch::NONE;
-        }
-        let kept = entry
-            .pins
-            .iter()
-            .flat_map(|pin| pin.kept.iter().map(|extent| (pin.snapshot(), extent.run())));
-        (memory, kept.collect())
-    }
-
-    /// When the chunk's newest version was assigned.
-    pub fn stamp(&self, chunk: ChunkId) -> HybridClock {
-        let index = self.log.index.read();
-        index.get(chunk).map_or_else(HybridClock::default, |entry| entry.stamp)
-    }
-
-    /// The last mutation that cut blocks off the chunk.
-    pub fn trimmed(&self, chunk: ChunkId) -> ChunkVersion {
-        let index = self.log.index.read();
-        index.get(chunk).map_or(ChunkVersion::NONE, |entry| entry.trimmed)
-    }
-
-    /// The newest truncation epoch that a mutation of the chunk came with.
-    pub fn cut(&self, chunk: ChunkId) -> CutEpoch {
-        let index = self.log.index.read();
-        index.get(chunk).map_or(CutEpoch::NONE, |entry| entry.cut)
-    }
-
-    /// Whether the chunk is a tombstone.
-    pub fn is_removed(&self, chunk: ChunkId) -> bool {
-        self.log.index.read().get(chunk).is_some_and(|entry| entry.removed)
-    }
-
-    /// Everything about a chunk except its data, some of which may be damaged. `None` if a mutation
-    /// of the chunk is lost, so that its state is unknown.
-    pub fn state(&self, chunk: ChunkId) -> Option<ChunkState> {
-        let index = self.log.index.read();
-        let entry = index.get(chunk);
-        let entry = entry.as_deref();
-        if entry.is_some_and(|entry| entry.health == Health::Incomplete) {
-            return None;
-        }
-        Some(ChunkState {
-            chunk,
-            version: entry.map_or(ChunkVersion::NONE, |entry| entry.version),
-            memory: entry.map_or_else(ChunkMemory::default, Entry::memory),
-            runs: entry.map_or_else(Vec::new, Entry::runs),
-        })
-    }
-
-    /// Whether a version is part of the chunk's history.
-    pub fn has_version(&self, chunk: ChunkId, version: ChunkVersion) -> bool {
-        let index = self.log.index.read();
-        let entry = index.get(chunk);
-        let entry = entry.as_deref();
-        let earlier = entry.map_or(&[][..], |entry| &entry.earlier);
-        let last = entry.map_or(ChunkVersion::NONE, |entry| entry.version);
-        version == last || ChunkVector::new(earlier, last).has(version)
-    }
-
-    /// Chunks of a chain after `after` in order, tombstones included. A chunk that recovery found
-    /// damaged is listed with version `NONE`, so that it is copied from a peer.
-    pub fn list(&self, chain: ChainId, after: Option<ChunkId>, limit: usize) -> Vec<(ChunkId, ChunkVersion)> {
-        let index = self.log.index.read();
-        let all = index.chain_after(chain, after).take(limit);
-        all.map(|(chunk, entry)| match entry.health {
-            Health::Sound => (chunk, entry.version),
-            Health::Rotten | Health::Incomplete => (chunk, ChunkVersion::NONE),
-        })
-        .collect()
-    }
-
-    /// Like [`Self::list`], but without the tombstones of removed files. Members forget those at
-    /// different times, so they would look like differences.
-    pub fn list_kept(&self, chain: ChainId, after: Option<ChunkId>, limit: usize) -> Vec<ChunkId> {
-        let index = self.log.index.read();
-        let kept = index.chain_after(chain, after).filter(|(_, entry)| !entry.is_purged());
-        kept.map(|(chunk, _)| chunk).take(limit).collect()
-    }
-
-    /// Chunks of a data id at or after `from`, tombstones included.
-    pub fn chunks_of(&self, chain: ChainId, data: DataId, from: ChunkIndex) -> Vec<ChunkId> {
-        let index = self.log.index.read();
-        of_data(&index, chain, data, from).map(|(chunk, _)| chunk).collect()
-    }
-
-    /// The file's last chunk at or after `from` that has data, and the number of bytes from its
-    /// start to the end of the data. That is `u32::MAX` if a mutation of the chunk is lost, so that
-    /// the end is unknown.
-    pub fn file_end(&self, chain: ChainId, data: DataId, from: ChunkIndex) -> Option<(ChunkIndex, u32)> {
-        let index = self.log.index.read();
-        let ends = of_data(&index, chain, data, from).filter_map(|(chunk, entry)| {
-            if entry.removed {
-                return None;
-            }
-            if entry.health == Health::Incomplete {
-                return Some((chunk.index, u32::MAX));
-            }
-            let last = entry.extents.last()?;
-            let before = (last.end() - 1) * BLOCK_SIZE_BYTES as u32;
-            Some((chunk.index, before + u32::from(last.last_length_bytes)))
-        });
-        ends.last()
-    }
-
-    /// The file's blocks that have data, or that have changed. `None`: a snapshot is gone.
-    pub fn file_runs(&self, chain: ChainId, query: RunsQuery, live: &LiveSnapshots) -> Option<FileRuns> {
-        let RunsQuery {
-            data,
-            from,
-            wanted,
-            snapshot,
-        } = query;
-        let selection = Selection::of(data, snapshot, live)?;
-        let since = match wanted {
-            RunsWanted::ChangedSince(slot) => Some(live.of_data(data, slot)?),
-            RunsWanted::First | RunsWanted::Count => None,
-        };
-        let index = self.log.index.read();
-        let mut found = FileRuns::default();
-        for (chunk, entry) in of_data(&index, chain, data, from.0) {
-            let ranges = match since {
-                // Nobody knows what a lost mutation has changed.
-                Some(_) if entry.health == Health::Incomplete => {
-                    std::iter::once(0..DEFAULT_CHUNK_SIZE_BYTES / BLOCK_SIZE_BYTES as u32).collect()
-                }
-                Some(since) => entry.changed(since, selection),
-                None => entry
-                    .select(selection, &(0..u32::MAX))
-                    .iter()
-                    .map(|extent| extent.first.0..extent.end())
-                    .collect(),
-            };
-            let least = if chunk.index == from.0 { from.1.0 } else { 0 };
-            for range in ranges.into_iter().filter(|range| range.end > least) {
-                let first = range.start.max(least);
-                let run = FileRun {
-                    chunk: chunk.index,
-                    first: BlockIndex(first),
-                    blocks: range.end - first,
-                };
-                if !found.add(wanted, run) {
-                    return Some(found);
-                }
-            }
-        }
-        Some(found)
-    }
-
     /// Version, size and digest of a chunk.
     pub fn summarize(&self, chunk: ChunkId, digest: DigestOf) -> Result<ChunkSummary, StoreError> {
         read::summarize(&self.log.index, chunk, digest)
@@ -575,7 +371,7 @@ impl ChunkStore {
         let index = self.log.index.read();
         let all = index
             .after(after)
-            .filter(|(_, _, entry)| !entry.removed || entry.has_kept());
+            .filter(|(_, _, stored)| !stored.head().removed || stored.entry().has_kept());
         all.take(limit).map(|(chain, chunk, _)| (chain, chunk)).collect()
     }
 
@@ -617,7 +413,7 @@ impl ChunkStore {
                 ..Draft::state(chain, chunk, ChunkVersion::NONE)
             };
             self.log.append_state(draft, |_, _, index| {
-                let entry = index.get(chunk)?;
+                let entry = index.head(chunk)?;
                 // The head has seen the last snapshot of it go, even if this member has not.
                 (entry.is_purged() && entry.version == version).then(|| (Vec::new(), IndexChange::Drop))
             })?;
@@ -675,6 +471,11 @@ impl ChunkStore {
     /// ends the step. While space is short there are no pauses.
     pub fn maintain(&self, pace: &dyn Fn(Duration) -> Option<Duration>) -> Result<MaintainReport, StoreError> {
         self.log.maintain(pace)
+    }
+
+    /// Switches to [`StoreFormat::Current`].
+    pub fn finalize(&self) -> Result<(), StoreError> {
+        self.log.finalize()
     }
 
     /// Writes a checkpoint and syncs, so that the next start is quick. The store stays usable.

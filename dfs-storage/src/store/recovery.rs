@@ -16,7 +16,8 @@ use std::sync::Arc;
 use dfs_common::{ChunkId, DiskCall};
 use dfs_disk::Disk;
 
-use super::checkpoint::{self, CHECKPOINT_FILE, SegmentTable};
+use super::changed::ChangedSlots;
+use super::checkpoint::{self, Checkpoint, SegmentTable};
 use super::entry::Health;
 use super::error::StoreError;
 use super::format::{Lsn, Sequence};
@@ -31,8 +32,9 @@ use super::types::{RecoveryReport, Rot};
 pub(super) struct RecoveredStore {
     pub(super) index: Index,
     pub(super) start: Start,
+    pub(super) changed_slots: ChangedSlots,
     pub(super) report: RecoveryReport,
-    /// A checkpoint should be written at once, because the log was cut or much was replayed.
+    /// A checkpoint should be written at once, because the log was cut or the old one is of no use.
     pub(super) checkpoint: bool,
 }
 
@@ -43,16 +45,18 @@ pub(super) fn recover(
     geometry: &Geometry,
     give_up: &mut dyn FnMut() -> Result<(), StoreError>,
 ) -> Result<RecoveredStore, StoreError> {
-    let mut inventory = inventory(disk, geometry)?;
     let mut report = RecoveryReport::default();
     let mut index = Index::default();
-    let (known, mut replay) = load_checkpoint(disk, geometry, &mut index, &mut report)?;
+    let (checkpoint, checkpoint_bytes) = load_checkpoint(disk, geometry, &mut index, &mut report)?.unzip();
+    let (changed_slots, trusted) = ChangedSlots::load(disk, checkpoint.as_ref())
+        .map_err(|error| StoreError::io("reading the list of changed segments", error))?;
+    let is_distrusted = trusted.is_empty() && checkpoint.as_ref().is_some_and(|it| it.free.is_some());
+    let mut inventory = inventory(disk, geometry, &trusted)?;
+    let (known, mut replay) = checkpoint
+        .map(|it| (it.segments, Replay::after(&it.header)))
+        .unwrap_or_default();
     // Losses that an earlier start has reported already.
-    let known_lost: HashSet<ChunkId> = index
-        .after(None)
-        .filter(|(_, _, entry)| entry.health == Health::Incomplete)
-        .map(|(_, chunk, _)| chunk)
-        .collect();
+    let known_lost: HashSet<ChunkId> = index.incomplete().collect();
     inventory.durable = inventory.durable.max(replay.durable);
     inventory.next_sequence = inventory.next_sequence.max(replay.next_sequence);
     heal_headers(&mut inventory, geometry, &mut report)?;
@@ -97,7 +101,6 @@ pub(super) fn recover(
         segment.sealed = None;
     }
     sync_from(&index, replay.from)?;
-    index.recount();
     report.segments = index.segments.len() as u64;
     report.chunks = index.len() as u64;
     report.records = replay.records;
@@ -108,13 +111,17 @@ pub(super) fn recover(
             next: Lsn(replay.last.0 + 1),
             last: replay.last,
             checkpointed: replay.checkpoint,
+            checkpoint_bytes: checkpoint_bytes.unwrap_or(0),
+            replayed_bytes: replay.bytes,
+            unchecked: inventory.unchecked,
             free: inventory.free,
             slots: inventory.slots,
             next_slot: inventory.next_slot,
             next_sequence: inventory.next_sequence,
             disk_full: false,
         },
-        checkpoint: replay.cut || !report.from_checkpoint || report.needs_resync() || replay.records > 10_000,
+        changed_slots,
+        checkpoint: replay.cut || !report.from_checkpoint || report.needs_resync() || is_distrusted,
         report,
     })
 }
@@ -196,8 +203,8 @@ fn has_new_loss(index: &Index, report: &RecoveryReport, known_lost: &HashSet<Chu
     report.rot.iter().any(|rot| match rot.chunk {
         None => true,
         Some(chunk) => {
-            let entry = index.get(chunk);
-            entry.is_some_and(|entry| entry.health == Health::Incomplete) && !known_lost.contains(&chunk)
+            let head = index.head(chunk);
+            head.is_some_and(|head| head.health == Health::Incomplete) && !known_lost.contains(&chunk)
         }
     })
 }
@@ -236,36 +243,21 @@ fn load_checkpoint(
     geometry: &Geometry,
     index: &mut Index,
     report: &mut RecoveryReport,
-) -> Result<(SegmentTable, Replay), StoreError> {
-    let none = Replay::default();
-    let bytes = match disk.read_file(CHECKPOINT_FILE) {
-        Ok(bytes) => bytes,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok((SegmentTable::new(), none)),
+) -> Result<Option<(Checkpoint, u64)>, StoreError> {
+    let found = match checkpoint::read(disk, &mut |chain, chunk, entry| index.restore(chain, chunk, entry)) {
+        Ok(found) => found.filter(|(it, _)| (it.header.cluster, it.header.node) == (geometry.cluster, geometry.node)),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(StoreError::io("reading the checkpoint", error)),
     };
-    let decoded = checkpoint::decode(&bytes)
-        .filter(|found| found.header.cluster == geometry.cluster && found.header.node == geometry.node);
-    let Some(found) = decoded else {
+    report.from_checkpoint = found.is_some();
+    if found.is_none() {
+        *index = Index::default();
         tracing::warn!("the checkpoint is unreadable: the index is rebuilt from the whole log");
         report
             .rebuilt
             .push("the checkpoint was unreadable: the index is rebuilt from the whole log".into());
-        return Ok((SegmentTable::new(), none));
-    };
-    report.from_checkpoint = true;
-    for (chain, chunk, entry) in found.chunks {
-        index.restore(chain, chunk, entry);
     }
-    let header = found.header;
-    let replay = Replay {
-        from: header.replay_from,
-        last: header.published,
-        checkpoint: header.published,
-        durable: header.durable,
-        next_sequence: header.next_sequence,
-        ..none
-    };
-    Ok((found.segments, replay))
+    Ok(found)
 }
 
 /// Erases what was cut off the log, so that no later recovery takes it for part of the log again.
@@ -299,21 +291,11 @@ fn erase(
     Ok(())
 }
 
-/// Reports the chunks that lost records, either in the middle or with a whole segment.
+/// Counts the live data, and reports the chunks that lost records, either in the middle or with a
+/// whole segment.
 fn check_extents(index: &mut Index, report: &mut RecoveryReport) {
-    let mut lost = Vec::new();
-    let mut incomplete = Vec::new();
-    for (_, chunk, entry) in index.after(None) {
-        if entry
-            .all_extents()
-            .any(|extent| !index.segments.contains_key(&extent.sequence))
-        {
-            lost.push(chunk);
-        }
-        if entry.health == Health::Incomplete {
-            incomplete.push(chunk);
-        }
-    }
+    let lost = index.recount();
+    let incomplete: Vec<ChunkId> = index.incomplete().collect();
     let reported: HashSet<ChunkId> = report.rot.iter().filter_map(|rot| rot.chunk).collect();
     for chunk in &lost {
         set_health(index, *chunk, Health::Incomplete);

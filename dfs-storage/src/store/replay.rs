@@ -6,6 +6,7 @@ use dfs_common::planted::{self, Bug};
 use dfs_common::wire::storage::Origin;
 use dfs_common::{ChunkId, CutEpoch};
 
+use super::checkpoint::Header;
 use super::entry::{Extent, Health};
 use super::format::{DATA_START, Kind, Lsn, Sequence};
 use super::index::{Index, IndexChange, Publication};
@@ -26,11 +27,25 @@ pub(super) struct Replay {
     pub(super) next_sequence: Sequence,
     pub(super) cut: bool,
     pub(super) records: u64,
+    /// Length of those records.
+    pub(super) bytes: u64,
     /// Chunks whose remaining records start with a removal of data that is no longer in the log.
     pub(super) unanchored: HashSet<ChunkId>,
 }
 
 impl Replay {
+    /// A replay of what follows a checkpoint.
+    pub(super) fn after(header: &Header) -> Self {
+        Self {
+            from: header.replay_from,
+            last: header.published,
+            checkpoint: header.published,
+            durable: header.durable,
+            next_sequence: header.next_sequence,
+            ..Self::default()
+        }
+    }
+
     /// Replays one segment. Returns where the part that counts ends; `None` if nothing counts.
     pub(super) fn segment(
         &mut self,
@@ -150,17 +165,17 @@ impl Replay {
             return;
         }
         self.records += 1;
+        self.bytes += header.length_bytes() as u64;
         let follows = matches!(header.kind, Kind::Write | Kind::Punch | Kind::Remove);
-        if index.get(header.chunk).is_some_and(|entry| entry.lsn >= header.lsn) {
+        if index.head(header.chunk).is_some_and(|head| head.lsn >= header.lsn) {
             return;
         }
         if follows && header.before.is_none() {
             index.forget(header.chunk);
         }
-        let version = index.get(header.chunk).map(|entry| entry.version);
-        let lacks = index
-            .get(header.chunk)
-            .is_some_and(|entry| entry.health == Health::Incomplete);
+        let head = index.head(header.chunk);
+        let version = head.map(|head| head.version);
+        let lacks = head.is_some_and(|head| head.health == Health::Incomplete);
         let effect = match header.kind {
             Kind::Write => IndexChange::Write(Extent {
                 sequence: found.header.sequence,

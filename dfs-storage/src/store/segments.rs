@@ -1,5 +1,6 @@
 //! The files of the log's segments: their names, sizes and headers.
 
+use std::io;
 use std::sync::Arc;
 
 use dfs_common::{ClusterId, DiskCall, StorageId, StoreId};
@@ -18,6 +19,16 @@ pub(super) struct Geometry {
     pub(super) node: StorageId,
     pub(super) store: StoreId,
     pub(super) segment_size_bytes: u32,
+}
+
+impl Geometry {
+    /// A start does not ask for the size of a segment that it trusts.
+    pub(super) fn check_size(&self, file: &dyn DiskFile) -> io::Result<()> {
+        if file.size_bytes()? < u64::from(self.segment_size_bytes) {
+            return Err(io::Error::other("its file has been shortened"));
+        }
+        Ok(())
+    }
 }
 
 /// A segment that is ready for use.

@@ -18,6 +18,11 @@ pub(super) struct Start {
     pub(super) next: Lsn,
     pub(super) last: Lsn,
     pub(super) checkpointed: Lsn,
+    pub(super) checkpoint_bytes: u64,
+    /// Length of the log after the checkpoint.
+    pub(super) replayed_bytes: u64,
+    /// Segments whose headers were not read.
+    pub(super) unchecked: Vec<Sequence>,
     pub(super) free: VecDeque<FreeSegment>,
     pub(super) slots: u32,
     pub(super) next_slot: u32,

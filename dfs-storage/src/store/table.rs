@@ -1,22 +1,26 @@
 //! The chunks of the index, in as little memory as a node with many millions of small files needs.
 //! Pure.
 //!
-//! A chunk with few extents is kept in the encoding of the checkpoint, without its zero bytes, and
-//! is decoded for each use. That takes about 60 bytes in place of 500.
+//! An entry is kept [packed](super::packed), and is decoded for each use. Only large entries that
+//! were changed lately stay decoded, because more writes are likely to follow.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Bound;
 
-use dfs_common::{ChainId, ChunkId, ChunkIndex, DataId, SessionId};
+use dfs_common::{ChainId, ChunkId, ChunkIndex, ChunkVersion, DataId, RequestId, SessionId};
 use hashbrown::HashTable;
 
-use super::entry::{Entry, Health};
-use super::format::{Reader, Writer};
+use super::entry::{Entry, Head, Health};
+use super::format::Reader;
+use super::packed::{pack, unpack};
 
-/// A chunk with more extents, pins and remembered requests takes too long to decode.
-const PACKED_PARTS_MAX: usize = 12;
+/// A chunk with more extents, pins and remembered requests is worth keeping decoded.
+const SMALL_PARTS_MAX: usize = 12;
+
+/// Entries that stay decoded. If every block has its own extent, they take 90 MiB.
+const DECODED_MAX: usize = 2_048;
 
 /// Chain and chunk in their order, without padding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,61 +56,59 @@ pub(super) enum StoredEntry {
     Whole(Box<Entry>),
 }
 
-impl From<Entry> for StoredEntry {
-    fn from(entry: Entry) -> Self {
-        if !is_small(&entry) {
-            return Self::Whole(Box::new(entry));
-        }
-        let mut encoded = Writer::with_capacity(256);
-        entry.encode_placed(&mut encoded);
-        Self::Packed(pack(&encoded.0))
+impl From<&Entry> for StoredEntry {
+    fn from(entry: &Entry) -> Self {
+        Self::Packed(pack(entry)[..].into())
     }
 }
 
 fn is_small(entry: &Entry) -> bool {
     let parts = entry.pins.len() + entry.remembered.len() + entry.earlier.len();
-    parts <= PACKED_PARTS_MAX && entry.all_extents().nth(PACKED_PARTS_MAX - parts).is_none()
+    parts <= SMALL_PARTS_MAX && entry.all_extents().nth(SMALL_PARTS_MAX - parts).is_none()
+}
+
+/// Only damaged memory does not decode. The chunk is then copied from another member.
+fn unreadable() -> Entry {
+    Entry {
+        health: Health::Incomplete,
+        ..Entry::default()
+    }
 }
 
 impl StoredEntry {
     pub(super) fn entry(&self) -> Cow<'_, Entry> {
         match self {
             Self::Whole(entry) => Cow::Borrowed(entry),
-            // Only damaged memory does not decode. The chunk is then copied from another member.
+            Self::Packed(bytes) => Cow::Owned(unpack(bytes).unwrap_or_else(unreadable)),
+        }
+    }
+
+    pub(super) fn head(&self) -> Head {
+        match self {
+            Self::Whole(entry) => entry.head(),
+            Self::Packed(bytes) => Reader(bytes).head().unwrap_or_else(|| unreadable().head()),
+        }
+    }
+
+    /// Version that request `id` produced, if the chunk still remembers it.
+    pub(super) fn remembered(&self, id: RequestId) -> Option<ChunkVersion> {
+        let all = match self {
+            Self::Whole(entry) => Cow::Borrowed(&entry.remembered),
             Self::Packed(bytes) => {
-                Cow::Owned(
-                    Entry::decode_placed(&mut Reader(&unpack(bytes))).unwrap_or_else(|| Entry {
-                        health: Health::Incomplete,
-                        ..Entry::default()
-                    }),
-                )
+                let mut reader = Reader(bytes);
+                let newest = reader.head()?.version;
+                Cow::Owned(reader.requests(newest)?)
             }
+        };
+        all.iter().rev().find(|it| it.id == id).map(|it| it.version)
+    }
+
+    pub(super) fn packed(&self) -> Cow<'_, [u8]> {
+        match self {
+            Self::Whole(entry) => Cow::Owned(pack(entry)),
+            Self::Packed(bytes) => Cow::Borrowed(bytes),
         }
     }
-}
-
-/// Replaces every eight bytes by a mask of those that are not zero, followed by these.
-fn pack(bytes: &[u8]) -> Box<[u8]> {
-    let mut packed = Vec::with_capacity(bytes.len());
-    for word in bytes.chunks(8) {
-        packed.push(word.iter().rev().fold(0, |mask, &byte| mask << 1 | u8::from(byte != 0)));
-        packed.extend(word.iter().filter(|&&byte| byte != 0));
-    }
-    packed[..].into()
-}
-
-/// The reverse, with zeros up to a multiple of eight bytes.
-fn unpack(packed: &[u8]) -> Vec<u8> {
-    let (mut packed, mut bytes) = (packed.iter().copied(), Vec::with_capacity(256));
-    while let Some(mut mask) = packed.next() {
-        let mut word = [0; 8];
-        while mask != 0 {
-            word[mask.trailing_zeros() as usize] = packed.next().unwrap_or(0);
-            mask &= mask - 1;
-        }
-        bytes.extend_from_slice(&word);
-    }
-    bytes
 }
 
 /// Maps chunks to their entries, in the order of chain and id. A chunk is in one chain.
@@ -116,6 +118,8 @@ pub(super) struct Table {
     /// A hash and the chain of each chunk. `chunks` decides between those with the same hash.
     chains: HashTable<(u32, ChainId)>,
     hasher: RandomState,
+    /// Has every decoded entry, the oldest first.
+    decoded: VecDeque<Key>,
 }
 
 /// hashbrown uses the lowest and the highest bits.
@@ -135,9 +139,9 @@ impl Table {
     }
 
     /// Adds a chunk that is not in the table.
-    pub(super) fn insert(&mut self, chain: ChainId, chunk: ChunkId, stored: StoredEntry) {
+    pub(super) fn insert(&mut self, chain: ChainId, chunk: ChunkId, entry: &Entry) {
         let hash = self.hash(chunk);
-        if self.chunks.insert(Key::new(chain, chunk), stored).is_none() {
+        if self.chunks.insert(Key::new(chain, chunk), entry.into()).is_none() {
             self.chains
                 .insert_unique(widen(hash), (hash, chain), |known| widen(known.0));
         }
@@ -158,13 +162,25 @@ impl Table {
         chunk: ChunkId,
         change: impl FnOnce(&mut Entry) -> T,
     ) -> Option<T> {
-        let stored = self.chunks.get_mut(&Key::new(chain, chunk))?;
+        let key = Key::new(chain, chunk);
+        let stored = self.chunks.get_mut(&key)?;
         if let StoredEntry::Whole(entry) = stored {
             return Some(change(entry));
         }
         let mut entry = stored.entry().into_owned();
         let outcome = change(&mut entry);
-        *stored = entry.into();
+        if is_small(&entry) {
+            *stored = (&entry).into();
+            return Some(outcome);
+        }
+        *stored = StoredEntry::Whole(Box::new(entry));
+        self.decoded.push_back(key);
+        if self.decoded.len() > DECODED_MAX
+            && let Some(oldest) = self.decoded.pop_front().and_then(|key| self.chunks.get_mut(&key))
+            && let StoredEntry::Whole(entry) = oldest
+        {
+            *oldest = (&**entry).into();
+        }
         Some(outcome)
     }
 
@@ -206,14 +222,29 @@ mod tests {
         let twins = chunks.find_map(|chunk| Some((hashes.insert(table.hash(chunk), chunk)?, chunk)));
         let (one, other) = twins.unwrap();
         for chains in [(ChainId(1), ChainId(1)), (ChainId(1), ChainId(2))] {
-            table.insert(chains.0, one, Entry::default().into());
+            table.insert(chains.0, one, &Entry::default());
             assert!(table.find(other).is_none());
-            table.insert(chains.1, other, Entry::default().into());
+            table.insert(chains.1, other, &Entry::default());
             assert_eq!(table.remove(one).unwrap().0, chains.0);
             assert!(table.find(one).is_none());
             assert_eq!(table.remove(other).unwrap().0, chains.1);
             assert!(table.chains.is_empty());
         }
+    }
+
+    #[test]
+    fn few_entries_stay_decoded() {
+        let mut table = Table::default();
+        let earlier = vec![ChunkVersion::NONE; SMALL_PARTS_MAX + 1];
+        for number in 0..2 * DECODED_MAX as u64 {
+            let (chain, chunk) = id((1, 0, number, 0));
+            table.insert(chain, chunk, &Entry::default());
+            table.edit(chain, chunk, |entry| entry.earlier.clone_from(&earlier));
+        }
+        let all = || table.from(Bound::Unbounded).map(|(.., stored)| stored);
+        let decoded = all().filter(|stored| matches!(stored, StoredEntry::Whole(_)));
+        assert_eq!(decoded.count(), DECODED_MAX);
+        assert!(all().all(|stored| stored.entry().earlier == earlier));
     }
 
     proptest! {
@@ -228,13 +259,6 @@ mod tests {
             let key = |parts| Key::new(id(parts).0, id(parts).1);
             prop_assert_eq!(key(one).parts(), id(one));
             prop_assert_eq!(key(one).cmp(&key(other)), id(one).cmp(&id(other)));
-        }
-
-        #[test]
-        fn packed_bytes_come_back(mut bytes in proptest::collection::vec(prop_oneof![Just(0), any::<u8>()], 0..100)) {
-            let unpacked = unpack(&pack(&bytes));
-            bytes.resize(bytes.len().next_multiple_of(8), 0);
-            prop_assert_eq!(unpacked, bytes);
         }
     }
 }

@@ -15,8 +15,17 @@ pub const SEGMENT_SIZE_BYTES: u32 = 64 << 20;
 /// Request ids that a chunk remembers. More than any client has in flight to one chunk.
 pub const REMEMBERED_REQUESTS: usize = 64;
 
+/// What a store writes. It reads both.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StoreFormat {
+    /// What the release before can read.
+    Previous,
+    Current,
+}
+
 #[derive(Clone, Debug)]
 pub struct StoreOptions {
+    pub format: StoreFormat,
     pub cluster: ClusterId,
     pub node: StorageId,
     /// Id for a store that has to be created. It must be random, because the metadata group
@@ -26,8 +35,11 @@ pub struct StoreOptions {
     pub capacity_bytes: u64,
     /// [`SEGMENT_SIZE_BYTES`], except in tests.
     pub segment_size_bytes: u32,
-    /// Log bytes between two checkpoints. They bound the time of a restart.
+    /// Log bytes between two checkpoints, or more if those are large. They bound the time of a
+    /// restart.
     pub checkpoint_interval_bytes: u64,
+    /// A start reads about this many segment headers, and trusts the checkpoint for the others.
+    pub headers_read_max: u32,
     /// How long the store waits for a resource that has run out (descriptors, memory) before it
     /// stops.
     pub patience: Duration,
@@ -39,12 +51,14 @@ impl StoreOptions {
     #[must_use]
     pub const fn new(cluster: ClusterId, node: StorageId, capacity_bytes: u64) -> Self {
         Self {
+            format: StoreFormat::Current,
             cluster,
             node,
             new_store: StoreId([0; 16]),
             capacity_bytes,
             segment_size_bytes: SEGMENT_SIZE_BYTES,
             checkpoint_interval_bytes: 1 << 30,
+            headers_read_max: 1_024,
             patience: Duration::from_secs(5),
             at_rest_after: Duration::from_secs(10),
         }

@@ -83,11 +83,12 @@ impl ChunkStore {
     pub fn written(&self, query: WrittenQuery) -> (Vec<DataId>, Option<ChunkId>) {
         let index = self.log.index.read();
         let (mut data, mut next) = (Vec::new(), None);
-        for (at, (chunk, entry)) in index
+        for (at, (chunk, stored)) in index
             .chain_after(query.chain, query.after)
             .take(SEARCHED_CHUNKS)
             .enumerate()
         {
+            let entry = stored.entry();
             if entry.health == Health::Incomplete || entry.is_written(query.volume, query.since..query.until) {
                 data.push(chunk.data);
             }

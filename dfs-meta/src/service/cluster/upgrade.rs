@@ -47,6 +47,10 @@ pub(crate) fn answer(
         match request {
             UpgradeRequest::Announce { session, program } => shared.speakers.lock().announce(session, program),
             UpgradeRequest::Turn => take_turn(shared, peer).await?,
+            UpgradeRequest::Protocol => {
+                let (protocol, sessions) = (shared.state.protocol()?, BTreeMap::new());
+                return Ok(MetaResponse::Upgrade(UpgradeStatus { protocol, sessions }));
+            }
             UpgradeRequest::Status => {
                 let (protocol, sessions) = (shared.state.protocol()?, shared.state.sessions()?.into_iter());
                 let (now, speakers) = (Instant::now(), shared.speakers.lock());

@@ -16,20 +16,20 @@ struct History {
 }
 
 /// Runs `ops` until the crash.
-fn play(disk: &SimDisk, ops: &[Op]) -> History {
+fn play(disk: &SimDisk, options: &StoreOptions, ops: &[Op]) -> History {
     let mut history = History {
         states: vec![Model::new()],
         answered: 0,
         synced: 0,
     };
-    let Ok((mut store, _)) = ChunkStore::open(Arc::new(disk.clone()), options(24)) else {
+    let Ok((mut store, _)) = ChunkStore::open(Arc::new(disk.clone()), options.clone()) else {
         return history;
     };
     let mut model = Model::new();
     for (n, op) in (0_u64..).zip(ops) {
         if matches!(op, Op::Reopen) {
             drop(store);
-            match ChunkStore::open(Arc::new(disk.clone()), options(24)) {
+            match ChunkStore::open(Arc::new(disk.clone()), options.clone()) {
                 Ok((reopened, _)) => store = reopened,
                 Err(_) => return history,
             }
@@ -55,9 +55,9 @@ fn play(disk: &SimDisk, ops: &[Op]) -> History {
     history
 }
 
-fn check(disk: &SimDisk, image: Image, history: &History, what: &str) {
+fn check(disk: &SimDisk, options: &StoreOptions, image: Image, history: &History, what: &str) {
     let after = disk.image(image);
-    let (store, report) = open(&after, 24);
+    let (store, report) = open_with(&after, options);
     assert_eq!(report.rot, [], "{what}");
     let found = contents(&store);
     let least = if image == Image::Kill {
@@ -87,31 +87,32 @@ fn check(disk: &SimDisk, image: Image, history: &History, what: &str) {
     drop(store);
     for second in [Image::Power, Image::Torn(3)] {
         let again = after.image(second);
-        let (store, report) = open(&again, 24);
+        let (store, report) = open_with(&again, options);
         assert_eq!(report.rot, [], "{what}, then {second:?}");
         assert_eq!(contents(&store), model, "{what}, then {second:?}");
     }
     let rebuilt = after.image(Image::Power);
     let _ = dfs_disk::Disk::remove(&rebuilt, "checkpoint");
     assert_eq!(
-        contents(&open(&rebuilt, 24).0),
+        contents(&open_with(&rebuilt, options).0),
         model,
         "{what}, then without checkpoint"
     );
 }
 
-fn crash_everywhere(ops: &[Op], every: u64) {
+fn crash_everywhere(options: &StoreOptions, ops: &[Op], every: u64) {
     let disk = SimDisk::new();
-    play(&disk, ops);
+    play(&disk, options, ops);
     let steps = disk.steps();
     let mut at = every % 7;
     while at <= steps {
         let disk = SimDisk::new();
         disk.crash_at(at);
-        let history = play(&disk, ops);
+        let history = play(&disk, options, ops);
         for image in [Image::Kill, Image::Power, Image::Torn(at), Image::Torn(at ^ 0xffff)] {
             check(
                 &disk,
+                options,
                 image,
                 &history,
                 &format!("crash at step {at} of {steps}, {image:?}"),
@@ -122,13 +123,16 @@ fn crash_everywhere(ops: &[Op], every: u64) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
 
     #[test]
-    fn no_crash_loses_what_was_promised(ops in proptest::collection::vec(super::oracle::op(), 1..60)) {
+    fn no_crash_loses_what_was_promised(
+        ops in proptest::collection::vec(super::oracle::op(), 1..60),
+        options in proptest::sample::select(variants(24)),
+    ) {
         let disk = SimDisk::new();
-        play(&disk, &ops);
-        crash_everywhere(&ops, 1 + disk.steps() / 8);
+        play(&disk, &options, &ops);
+        crash_everywhere(&options, &ops, 1 + disk.steps() / 8);
     }
 }
 
@@ -161,5 +165,7 @@ fn every_step_of_a_run_with_compaction_survives_a_crash() {
             ]),
         }
     }
-    crash_everywhere(&ops, 1);
+    for options in variants(24) {
+        crash_everywhere(&options, &ops, 1);
+    }
 }

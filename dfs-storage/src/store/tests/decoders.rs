@@ -1,15 +1,21 @@
 //! Feeds damaged bytes to the decoders of the store's files. `rot` damages whole stores.
 
+use dfs_common::wire::storage::PinMark;
+use dfs_common::{Generation, SnapshotId, VolumeId};
+use dfs_disk::Disk;
 use dfs_fuzz::decoder;
+use proptest::collection::vec;
+use proptest::prelude::*;
 
 use super::*;
-use crate::store::checkpoint::{self, Chunks};
-use crate::store::entry::{Entry, Extent};
+use crate::store::checkpoint::{self, CHECKPOINT_FILE, Checkpoint, framed, plain};
+use crate::store::entry::{Entry, Extent, Health, Pin};
 use crate::store::format::{
     DATA_START, Kind, Lsn, RECORD_HEADER_BYTES, Reader, RecordHeader, SegmentHeader, SegmentState, Sequence,
     Superblock, Writer, header_checksum, payload_bytes,
 };
 use crate::store::index::{Index, SegmentEnd};
+use crate::store::packed::{pack, unpack};
 use crate::store::scan::{list_chunks, scan};
 
 const PLACE: (Sequence, u32) = (Sequence(9), 4096);
@@ -27,7 +33,7 @@ fn mend(bytes: &mut [u8]) {
     }
 }
 
-fn entry() -> Entry {
+pub(super) fn entry() -> Entry {
     let extent = |first| Extent {
         sequence: Sequence(9),
         version: version(60),
@@ -205,9 +211,9 @@ fn segments() {
 fn checkpoints() {
     let mut index = Index::default();
     for n in 0..3 {
-        index.restore(chain(n), chunk(n), entry());
+        index.restore(chain(n), chunk(n), &entry());
     }
-    let mut chunks = Chunks::default();
+    let mut chunks = plain::Chunks::default();
     while chunks.take(&index) {}
     let header = checkpoint::Header {
         cluster: ClusterId([0xab; 16]),
@@ -225,7 +231,30 @@ fn checkpoints() {
         },
         rotten: false,
     };
-    let sample = checkpoint::encode(&header, &[(Sequence(8), segment)].into(), chunks).concat();
+    let checkpoint = Checkpoint {
+        header,
+        segments: [(Sequence(8), segment)].into(),
+        number: 2,
+        free: Some(vec![4, 5]),
+    };
+    let load = |bytes: &[u8]| {
+        let (disk, mut index) = (SimDisk::new(), Index::default());
+        disk.replace(CHECKPOINT_FILE, &[bytes]).unwrap();
+        let found = checkpoint::read(&disk, &mut |chain, chunk, entry| index.restore(chain, chunk, entry));
+        index.recount();
+        found.unwrap().map(|(found, _)| (found, index.len()))
+    };
+    let mut encoder = framed::Encoder::new();
+    let sample = [encoder.chunks(&index).unwrap(), encoder.end(&checkpoint)].concat();
+    assert_eq!(load(&sample), Some((checkpoint.clone(), 3)));
+    assert!((0..sample.len()).all(|length| load(&sample[..length]).is_none()));
+    let mend = |bytes: &mut [u8]| {
+        if let Some((rest, hash)) = bytes.split_last_chunk_mut() {
+            *hash = *blake3::hash(rest).as_bytes();
+        }
+    };
+    decoder(&[sample], INDEX_MEMORY_BYTES, mend, load);
+    let sample = plain::encode(&checkpoint, chunks).concat();
     // Magic, version, a zero, length and hash of the rest.
     let mend = |bytes: &mut [u8]| {
         if let Some((front, rest)) = bytes.split_first_chunk_mut::<56>() {
@@ -233,15 +262,80 @@ fn checkpoints() {
             front[24..].copy_from_slice(blake3::hash(rest).as_bytes());
         }
     };
-    decoder(&[sample], INDEX_MEMORY_BYTES, mend, |bytes| {
-        let found = checkpoint::decode(bytes)?;
-        let mut index = Index::default();
-        for (chain, chunk, entry) in found.chunks {
-            index.restore(chain, chunk, entry);
+    decoder(&[sample], INDEX_MEMORY_BYTES, mend, load);
+}
+
+/// Equal, small and huge numbers take different paths.
+fn number() -> impl Strategy<Value = u64> {
+    prop_oneof![0_u64..3, 0_u64..100_000, any::<u64>(), Just(u64::MAX)]
+}
+
+fn any_version() -> impl Strategy<Value = ChunkVersion> {
+    (number(), number()).prop_map(|(epoch, counter)| ChunkVersion {
+        epoch: Epoch(epoch),
+        counter,
+    })
+}
+
+fn any_extents() -> impl Strategy<Value = Vec<Extent>> {
+    let shape = (
+        0_u32..6,
+        1_u16..3,
+        0_u16..2,
+        0_u16..2,
+        prop_oneof![Just(4096), 1_u16..4096],
+    );
+    let extent = (number(), any_version(), number(), shape).prop_map(|(sequence, version, offset, shape)| {
+        let (first, blocks, skip, after, last_length_bytes) = shape;
+        Extent {
+            sequence: Sequence(sequence),
+            version,
+            offset: offset as u32,
+            first: BlockIndex(first),
+            record_blocks: skip + blocks + after,
+            skip,
+            blocks,
+            last_length_bytes,
         }
-        index.recount();
-        Some(index)
     });
+    vec(extent, 0..6)
+}
+
+proptest! {
+    #[test]
+    fn a_packed_entry_comes_back(
+        (numbers, versions) in (vec(number(), 8), vec(any_version(), 2..5)),
+        requests in vec((number(), number(), number(), any_version()), 0..5),
+        (extents, pins) in (any_extents(), vec((number(), any_version(), any_extents()), 0..3)),
+    ) {
+        let requests = requests.into_iter().map(|(session, channel, sequence, version)| Remembered {
+            id: RequestId { session: SessionId(session), channel: channel as u32, sequence: SequenceNumber(sequence) },
+            version,
+            level: level(sequence % 3),
+        });
+        let pins = pins.into_iter().map(|(ids, version, kept)| {
+            let generation = Generation { after: SnapshotId(ids as u32), volume: VolumeId((ids >> 32) as u32) };
+            Pin { mark: PinMark { generation, version }, kept }
+        });
+        let entry = Entry {
+            version: versions[0],
+            lsn: Lsn(numbers[0]),
+            base: Sequence(numbers[1]),
+            base_bytes: numbers[2] as u32,
+            extents,
+            pins: pins.collect(),
+            remembered: requests.collect(),
+            earlier: versions[2..].to_vec(),
+            trimmed: versions[1],
+            cut: CutEpoch(numbers[3]),
+            stamp: HybridClock { wall: Timestamp::from_nanos(numbers[4].cast_signed()), logical: numbers[5] as u32 },
+            removed: numbers[6] % 2 == 1,
+            health: Health::from_code(numbers[7] as u16 % 3),
+        };
+        let packed = pack(&entry);
+        prop_assert_eq!(Reader(&packed).head(), Some(entry.head()));
+        prop_assert_eq!(unpack(&packed), Some(entry));
+    }
 }
 
 #[test]

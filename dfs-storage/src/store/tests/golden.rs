@@ -1,7 +1,7 @@
 //! Golden bytes of the current format. If one of them changes, the format needs a new version.
 
 use super::*;
-use crate::store::checkpoint::{self, Chunks};
+use crate::store::checkpoint::{self, Checkpoint, framed, plain};
 use crate::store::entry::{Entry, Extent};
 use crate::store::format::{
     Kind, Lsn, Reader, RecordHeader, SegmentHeader, SegmentHeaderRead, SegmentState, Sequence, Superblock, Writer,
@@ -151,7 +151,13 @@ fn checkpoint_header() {
         replay_from: Sequence(9),
         next_sequence: Sequence(10),
     };
-    let bytes = checkpoint::encode(&header, &checkpoint::SegmentTable::new(), Chunks::default()).concat();
+    let mut checkpoint = Checkpoint {
+        header,
+        segments: checkpoint::SegmentTable::new(),
+        number: 0,
+        free: None,
+    };
+    let bytes = plain::encode(&checkpoint, plain::Chunks::default()).concat();
     assert_eq!(
         hex(&bytes),
         concat!(
@@ -160,5 +166,23 @@ fn checkpoint_header() {
             "000000000a00000000000000000000000000000000000000"
         )
     );
-    assert_eq!(checkpoint::decode(&bytes).map(|found| found.header), Some(header));
+    assert_eq!(plain::decode(&bytes, &mut |_, _, _| ()).as_ref(), Some(&checkpoint));
+    (checkpoint.number, checkpoint.free) = (4, Some(vec![5]));
+    let mut index = crate::store::index::Index::default();
+    for n in [0, 2] {
+        index.restore(chain(n), chunk(n), &super::decoders::entry());
+    }
+    let mut encoder = framed::Encoder::new();
+    let bytes = [encoder.chunks(&index).unwrap(), encoder.end(&checkpoint)].concat();
+    assert_eq!(
+        hex(&bytes),
+        concat!(
+            "444653434b504e540700000088000000030100000000000000000000000000000064000000003700023c000000000000",
+            "00000000000000020a090110000001020200000101310333004012010201643100400402016431004002020164001702",
+            "3700023c00000000000000000000000000020a0901100000010202000001013103330040120102016431004004020164",
+            "31004002020164000000000048000000abababababababababababababababab030000004d000000000000004e000000",
+            "0000000009000000000000000a00000000000000000000000400000000000000010000000500000048329b0c17d06ccd",
+            "42b0fa514918e837fd308cdf8cdb55389ebb4ecee313fe6c",
+        )
+    );
 }

@@ -3,10 +3,12 @@
 mod crash;
 mod decoders;
 mod faults;
+mod full_disk;
 mod golden;
 mod oracle;
 mod rot;
 mod segments;
+mod trust;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +22,9 @@ use dfs_common::{
 };
 use dfs_disk::SimDisk;
 
-use super::{ChunkRead, ChunkStore, DigestOf, REMEMBERED_REQUESTS, RecoveryReport, StoreError, StoreOptions};
+use super::{
+    ChunkRead, ChunkStore, DigestOf, REMEMBERED_REQUESTS, RecoveryReport, StoreError, StoreFormat, StoreOptions,
+};
 
 const SEGMENT: u32 = 64 << 10;
 
@@ -34,8 +38,29 @@ fn options(segments: u64) -> StoreOptions {
     }
 }
 
+/// Options with which even a small store trusts its checkpoint.
+fn trusting(segments: u64) -> StoreOptions {
+    StoreOptions {
+        headers_read_max: 2,
+        ..options(segments)
+    }
+}
+
+/// The three kinds of checkpoints.
+fn variants(segments: u64) -> Vec<StoreOptions> {
+    let previous = StoreOptions {
+        format: StoreFormat::Previous,
+        ..trusting(segments)
+    };
+    vec![options(segments), trusting(segments), previous]
+}
+
 fn open(disk: &SimDisk, segments: u64) -> (ChunkStore, RecoveryReport) {
-    ChunkStore::open(Arc::new(disk.clone()), options(segments)).unwrap()
+    open_with(disk, &options(segments))
+}
+
+fn open_with(disk: &SimDisk, options: &StoreOptions) -> (ChunkStore, RecoveryReport) {
+    ChunkStore::open(Arc::new(disk.clone()), options.clone()).unwrap()
 }
 
 fn chunk(n: u8) -> ChunkId {

@@ -26,12 +26,16 @@ pub(super) fn op() -> impl Strategy<Value = Op> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 96, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 144, ..ProptestConfig::default() })]
 
     #[test]
-    fn agrees_with_a_naive_model(ops in proptest::collection::vec(op(), 1..150), lose_checkpoint: bool) {
+    fn agrees_with_a_naive_model(
+        ops in proptest::collection::vec(op(), 1..150),
+        lose_checkpoint: bool,
+        options in proptest::sample::select(variants(24)),
+    ) {
         let disk = SimDisk::new();
-        let (mut store, _) = open(&disk, 24);
+        let (mut store, _) = open_with(&disk, &options);
         let mut model = Model::new();
         for (n, op) in (0_u64..).zip(&ops) {
             step(&store, &mut model, op, n).unwrap();
@@ -40,7 +44,7 @@ proptest! {
                 if lose_checkpoint {
                     let _ = disk.remove("checkpoint");
                 }
-                let (reopened, report) = open(&disk, 24);
+                let (reopened, report) = open_with(&disk, &options);
                 prop_assert_eq!(&report.rot, &[]);
                 prop_assert_eq!(report.torn_tail_bytes, 0);
                 store = reopened;
