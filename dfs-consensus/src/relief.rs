@@ -16,6 +16,9 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// While the disk has room, fewer entries are not worth a snapshot, however small the state is.
 const USUAL_ENTRIES: u64 = 50_000;
 
+/// Unless they have this many bytes, as those of an import or a rotation do.
+const USUAL_BYTES: u64 = 256 << 20;
+
 /// On a disk that is nearly full, a snapshot is made at once for this many entries, and for fewer
 /// after [`AFTER_A_WHILE`].
 const WORTH_ENTRIES: u64 = 100;
@@ -41,7 +44,8 @@ impl Turn {
 
 /// Whether a snapshot is due on a disk with room, this many entries after the last one.
 fn is_due(entries: u64, room: &Room) -> bool {
-    entries >= USUAL_ENTRIES && room.has_log_outgrown_snapshot()
+    let logged_bytes = room.logged_bytes();
+    (entries >= USUAL_ENTRIES || (entries > 0 && logged_bytes >= USUAL_BYTES)) && room.has_log_outgrown_snapshot()
 }
 
 /// Makes snapshots when they are due. While the disk is nearly full, makes them early and keeps no
@@ -91,6 +95,15 @@ mod tests {
             assert_eq!(waits, [0, TURN_LOOKS, 2 * TURN_LOOKS].map(Some));
             assert!(turns.iter_mut().all(|turn| !turn.has_come(0, &room)));
         }
+    }
+
+    #[test]
+    fn a_few_large_entries_are_worth_a_snapshot() {
+        let room = Room::open(std::path::Path::new("/nowhere"));
+        room.note_logged(USUAL_BYTES - 1);
+        assert!(!is_due(1_000, &room));
+        room.note_logged(1);
+        assert!(is_due(1_000, &room));
     }
 
     #[test]

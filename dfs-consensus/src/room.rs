@@ -280,9 +280,14 @@ impl Room {
         }
     }
 
+    /// How much the log has grown since the newest snapshot.
+    pub(crate) fn logged_bytes(&self) -> u64 {
+        self.logged_bytes.load(Ordering::Relaxed)
+    }
+
     /// Whether the log has grown by more than the newest snapshot takes.
     pub(crate) fn has_log_outgrown_snapshot(&self) -> bool {
-        self.logged_bytes.load(Ordering::Relaxed) >= self.snapshot_bytes.load(Ordering::Relaxed)
+        self.logged_bytes() >= self.snapshot_bytes.load(Ordering::Relaxed)
     }
 
     /// Records the size of the newest snapshot. There must be room for the next one.

@@ -166,6 +166,7 @@ pub(crate) fn properties(request: &MetaRequest) -> Properties {
         R::Gateway(_) => ADMINISTER.timed(Session),
         R::Upgrade(UpgradeRequest::Announce { session, .. }) => of(*session, REPORT).untimed(),
         R::Upgrade(UpgradeRequest::Status) => from(Hosts, STATUS).untimed(),
+        R::Upgrade(UpgradeRequest::Protocol) => from(Senders::Servers, STATUS).untimed(),
         R::Upgrade(UpgradeRequest::Turn) => from(Senders::Servers, "take a turn to restart").untimed(),
         R::Audit(AuditRequest::Refused { .. }) => from(Mounts, REPORT).pages(1),
         R::Audit(AuditRequest::RefusedByNode(_)) => from(Nodes, "report refusals").pages(1),

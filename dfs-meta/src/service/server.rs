@@ -162,6 +162,7 @@ impl MetaServer {
             return false;
         }
         self.endpoint.require_protocol(PROTOCOL_VERSION);
+        self.store.below().finalize();
         let data = Arc::clone(&self.data);
         // A disk that fails is noticed by the log.
         matches!(dfs_tasks::spawn_blocking(move || data.finalize()).await, Ok(Ok(())))

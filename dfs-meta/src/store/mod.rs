@@ -5,12 +5,16 @@
 //! log. So no command waits for a sync here, and a commit only has to be atomic: after a crash,
 //! either all rows of a batch are there or none, and no batch is there without the ones before it.
 
+mod block;
 mod compaction;
 mod database;
 mod digest;
+mod items;
 mod pending;
 mod read_cache;
 mod sealed;
+#[cfg(test)]
+mod sealed_tests;
 mod spill;
 #[cfg(test)]
 mod state_tests;

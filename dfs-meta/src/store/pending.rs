@@ -12,6 +12,8 @@ use std::time::Duration;
 use dfs_common::wire::meta::DiskRoom;
 use dfs_namespace::store::{Batch, Key, Value};
 
+use super::block::BLOCK_BYTES;
+
 /// Rows in one merged batch: some seconds of heavy load.
 const MAX_BATCH_ROWS: usize = 32 << 10;
 
@@ -190,13 +192,20 @@ impl Pending {
 
     /// Whether a commit may be written together with this batch.
     fn fits(&self, batch: &MergedBatch, commit: &Batch) -> bool {
-        batch.rows.is_empty()
-            || (batch.rows.len() + commit.len() <= MAX_BATCH_ROWS
-                && batch.bytes + commit.bytes() <= self.max_batch_bytes())
+        let (rows, bytes) = (batch.rows.len() + commit.len(), batch.bytes + commit.bytes());
+        batch.rows.is_empty() || (rows <= MAX_BATCH_ROWS && self.counted_bytes(rows, bytes) <= self.max_batch_bytes())
     }
 
     fn has_large_disk(&self) -> bool {
         self.disk.is_some_and(|disk| disk.total_bytes >= SMALL_DISK_BYTES)
+    }
+
+    /// Where room is scarce, a row counts with the block that it may cause to be written.
+    fn counted_bytes(&self, rows: usize, bytes: usize) -> usize {
+        match self.disk {
+            Some(disk) if disk.is_low() || !self.has_large_disk() => bytes + rows * BLOCK_BYTES,
+            _ => bytes,
+        }
     }
 
     fn max_batch_bytes(&self) -> usize {
@@ -211,7 +220,10 @@ impl Pending {
     pub(super) fn room_in_next(&self) -> u32 {
         let taken = match self.batches.get(1) {
             _ if self.batches.len() > 2 => 100,
-            Some(next) => (next.rows.len() * 100 / MAX_BATCH_ROWS).max(next.bytes * 100 / self.max_batch_bytes()),
+            Some(next) => {
+                let (rows, bytes) = (next.rows.len(), self.counted_bytes(next.rows.len(), next.bytes));
+                (rows * 100 / MAX_BATCH_ROWS).max(bytes * 100 / self.max_batch_bytes())
+            }
             None => 0,
         };
         100_u32.saturating_sub(taken as u32)

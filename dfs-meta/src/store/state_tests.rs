@@ -141,9 +141,18 @@ fn no_name_value_or_digest_lies_on_the_disk_in_plaintext() {
     assert!(bytes > 1000);
 }
 
+/// After the keys of all rows.
+const ELSEWHERE: [u8; 1] = [0xfe];
+
 #[test]
 fn a_row_moved_to_another_key_does_not_open() {
     let (directory, store) = sled();
+    moved_does_not_open(&directory, store.without_blocks());
+    let (directory, store) = sled();
+    moved_does_not_open(&directory, store);
+}
+
+fn moved_does_not_open(directory: &tempfile::TempDir, store: SledStore) {
     let mut bench = Bench::over(store);
     bench.create(TOP, "a").unwrap();
     drop(bench);
@@ -159,8 +168,8 @@ fn a_row_moved_to_another_key_does_not_open() {
             })
             .unwrap();
         let tree = database.open_tree("rows").unwrap();
-        let top = tree.get(keys::inode(TOP)).unwrap().unwrap();
-        tree.insert(keys::inode(InodeId(2)), top).unwrap();
+        let top = tree.range(keys::inode(TOP)..).next().unwrap().unwrap().1;
+        tree.insert(ELSEWHERE, top).unwrap();
         // An attacker who moves rows can correct the checksum too.
         mend_checksum(&tree);
     }
@@ -174,8 +183,5 @@ fn a_row_moved_to_another_key_does_not_open() {
         })
         .unwrap();
     assert!(store.get(&keys::inode(TOP)).is_ok());
-    assert!(matches!(
-        store.get(&keys::inode(InodeId(2))),
-        Err(StoreError::Unsealable { .. })
-    ));
+    assert!(matches!(store.get(&ELSEWHERE), Err(StoreError::Unsealable { .. })));
 }

@@ -19,6 +19,7 @@ use dfs_tasks::inline::blocking;
 use dfs_tasks::{Throttle, tolerated};
 use parking_lot::{Condvar, Mutex, RwLock};
 
+use super::block::BLOCK_BYTES;
 use super::pending::{PACED_ABOVE, Pending};
 use super::read_cache::{Generation, ReadCache};
 use super::spill::WithinRoom;
@@ -48,6 +49,9 @@ const STRETCH_MAX: u32 = 5;
 /// For this many rows that are written, a compaction in progress takes one step. So it ends under
 /// load too.
 const ROWS_A_STEP: usize = 1_000;
+
+/// Far more than the largest batch can need.
+const COUNTED_BELOW_BYTES: u64 = 1 << 30;
 
 /// A commit that waits this long for the store below is logged.
 const LONG_WAIT: Duration = Duration::from_secs(1);
@@ -94,11 +98,13 @@ impl<S: Store> WriteBack<S> {
     /// # Errors
     /// [`StoreError::Backend`] if the system cannot start a thread.
     pub fn new(below: S, room: Arc<Room>) -> Result<Self, StoreError> {
+        let mut pending = Pending::default();
+        pending.disk = Some(room.report()).filter(|disk| disk.total_bytes > 0);
         let shared = Arc::new(Shared {
             below,
             read: ReadCache::new(),
             room,
-            pending: RwLock::default(),
+            pending: RwLock::new(pending),
             work: Mutex::default(),
             changed: Condvar::new(),
         });
@@ -217,7 +223,16 @@ impl<S: Store> Shared<S> {
 
     /// Whether the disk has room for the oldest batch.
     fn has_room(&self) -> bool {
-        let bytes = self.pending.read().oldest_bytes();
+        let Some(oldest) = self.pending.write().oldest() else {
+            return self.room.has_for_state(0);
+        };
+        // Each row may be in another block. Counting them is worth its time only if room is scarce.
+        let mut around = oldest.keys().len() * BLOCK_BYTES;
+        if self.room.report().free_bytes < COUNTED_BELOW_BYTES {
+            let counted = guarded(|| self.below.bytes_around(&mut oldest.keys().map(|key| &key[..])));
+            around = counted.unwrap_or(around);
+        }
+        let bytes = self.pending.read().oldest_bytes() + around;
         self.room.has_for_state(bytes as u64)
     }
 

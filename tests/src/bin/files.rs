@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
 use dfs_client::fs::FileSystem;
-use dfs_tests::meters::usage_of;
+use dfs_tests::meters::{Process, usage_of};
 use dfs_tests::process::dfs_binary;
 use dfs_tests::{DevCluster, shell};
 use tokio::task::JoinSet;
@@ -93,7 +93,15 @@ impl Run<'_> {
         Some((status["meta"]["log_index"].as_u64()?, member["log_index"].as_u64()))
     }
 
-    /// Returns how long a follower takes from its start until it has all changes made before.
+    /// Whether it is no more than about a second of the steady changes behind its own log.
+    fn has_applied(&self, name: &str) -> Result<bool> {
+        let server = Process::list(self.cluster)?.into_iter().find(|it| it.name == name);
+        let metrics = server.context("a server is not listed")?.scrape()?;
+        Ok(metrics.value("dfs_metadata_unapplied_entries")?.parse::<u64>()? <= 100)
+    }
+
+    /// Returns how long a follower takes from its start until it has applied all changes made
+    /// before.
     fn restart(&mut self, what: &str, end: impl FnOnce(&str)) -> Result<Duration> {
         let name = if self.cluster.leader() == "meta-3" {
             "meta-2"
@@ -105,7 +113,7 @@ impl Run<'_> {
         let (wanted, _) = self.progress(name).context("the cluster has no status")?;
         let began = Instant::now();
         self.cluster.start(name);
-        while self.progress(name).and_then(|(_, has)| has) < Some(wanted) {
+        while self.progress(name).and_then(|(_, has)| has) < Some(wanted) || !self.has_applied(name)? {
             ensure!(began.elapsed() < PATIENCE, "{name} does not catch up");
             sleep(Duration::from_millis(250));
         }
@@ -129,14 +137,14 @@ impl Run<'_> {
         rotate
             .args(["keys", "rotate", "--wait"])
             .arg(cluster.mount.join("work"));
-        let rotated = rotate.arg("--cluster").arg(cluster.config()).status()?;
-        ensure!(rotated.success(), "the rotation has failed");
+        let rotated = rotate.arg("--cluster").arg(cluster.config()).output()?;
+        ensure!(rotated.status.success(), "{}", String::from_utf8_lossy(&rotated.stderr));
         let rate = files as f64 / self.report("a rotation", began)?.as_secs_f64();
         let made = shell(&format!(
-            "grep -h 'snapshot made' {}/log/meta-*.log | wc -l",
+            "grep -h 'snapshot made' {}/log/meta-*.log | grep -o 'ms=[0-9]*' | xargs",
             cluster.data.display()
         ));
-        println!("{rate:.0} keys a second; {} Raft snapshots were made", made.trim());
+        println!("{rate:.0} keys a second; Raft snapshots were made in {}", made.trim());
         Ok(clean <= CLEAN_START_MAX
             && crash <= CRASH_START_MAX
             && rate >= KEYS_A_SECOND_MIN
@@ -172,8 +180,6 @@ fn main() -> Result<()> {
     );
     runtime.block_on(fill_all(&cluster.config(), directories))?;
     run.report(&format!("{} files", directories * DIRECTORY_FILES), began)?;
-    // The fill has overloaded the cluster on purpose.
-    run.slowest = Duration::ZERO;
     let is_met = run.measure(directories * DIRECTORY_FILES)?;
     if steady.is_finished() {
         runtime.block_on(steady)??;

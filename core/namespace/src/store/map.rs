@@ -85,6 +85,11 @@ pub trait Store: Rows + Send + Sync + 'static {
         self.commit(batch)
     }
 
+    /// How much of other rows a change of these keys, which are in order, would write again.
+    fn bytes_around(&self, _changed: &mut dyn Iterator<Item = &[u8]>) -> Result<usize, StoreError> {
+        Ok(0)
+    }
+
     /// Slows down a caller that commits faster than the store can write. It must hold no lock that
     /// readers need.
     fn pace(&self, _next: &Batch) -> Result<(), StoreError> {
