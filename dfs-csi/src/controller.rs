@@ -235,18 +235,18 @@ impl Call<'_> {
     }
 
     pub(crate) fn list(&self, request: &List) -> Answer<Volumes> {
-        let mut all = Vec::new();
-        for (name, capacity_bytes) in self.sizes()? {
+        let (sizes, next_token) = page(self.sizes()?.into_iter().collect(), request)?;
+        let mut entries = Vec::new();
+        for (name, capacity_bytes) in sizes {
             let volume = Some(Volume {
                 capacity_bytes,
                 id: name.to_string(),
                 source: None,
             });
             if self.cluster.exists(&self.layout.data(&name))? {
-                all.push(OneVolume { volume });
+                entries.push(OneVolume { volume });
             }
         }
-        let (entries, next_token) = page(all, request)?;
         Ok(Volumes { entries, next_token })
     }
 

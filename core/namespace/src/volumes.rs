@@ -36,7 +36,7 @@ const SHARE: u64 = 4;
 const ALLOWANCES_MAX: usize = 1_024;
 
 /// Volumes whose opens are recorded. Every mount gets their list each second.
-const RECORDED_MAX: usize = 1_024;
+pub(crate) const RECORDED_MAX: usize = 1_024;
 
 #[derive(Debug, thiserror::Error)]
 enum Refusal {

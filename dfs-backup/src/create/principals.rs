@@ -13,7 +13,7 @@ use crate::packer::Packer;
 /// its backups.
 const LIST_BYTES: usize = dfs_common::units::MAX_ANSWER_SIZE_BYTES;
 
-/// Returns the blobs for [`Manifest::principals`](crate::Manifest) and the lists before it.
+/// Returns the blobs for the principals of a manifest and the lists before it.
 pub(super) async fn store(admin: &AdminClient, packer: &Packer) -> Result<(BlobRef, Vec<BlobRef>)> {
     let (mut earlier, mut all, mut bytes) = (Vec::new(), Vec::new(), 0);
     let mut query = Query::of(PrincipalSet::All);

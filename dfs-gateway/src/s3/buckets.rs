@@ -2,7 +2,7 @@
 
 use dfs_common::ErrorCode;
 use dfs_common::grants::{Actions, Grants};
-use dfs_common::wire::namespace::{Attributes, NamespaceRead};
+use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceRead};
 use dfs_common::wire::transaction::{Action, Step};
 use s3s::dto::{self, CreateBucketInput, ListBucketsInput, ListBucketsOutput};
 use s3s::{S3Result, s3_error};
@@ -15,6 +15,8 @@ use super::record::{may_read, time};
 use super::{deletes, sharing, uploads};
 
 const LISTED_MAX: usize = 10_000;
+/// A caller may be allowed one bucket of 100,000, so they are not examined one by one.
+const EXAMINED_TOGETHER: usize = 512;
 
 pub(super) async fn create(root: &Bucket, input: &CreateBucketInput, acl: Option<Canned>) -> S3Result<()> {
     let region = &root.store.settings.region;
@@ -116,11 +118,19 @@ pub(super) async fn list(root: &Bucket, input: ListBucketsInput) -> S3Result<Lis
         .unwrap_or(LISTED_MAX)
         .clamp(1, LISTED_MAX);
     let (mut buckets, mut continuation_token) = (Vec::<dto::Bucket>::new(), None);
-    for (name, inode) in names {
-        if let Some(found) = root.stat(inode).await?.filter(may_read) {
+    'pages: for page in names.chunks(EXAMINED_TOGETHER) {
+        let reads: Vec<_> = page
+            .iter()
+            .map(|&(_, inode)| NamespaceRead::GetAttributes { inode })
+            .collect();
+        for (&(name, _), answer) in page.iter().zip(client.read_uncached(&reads).await.or_s3()?) {
+            let found = match answer.if_there()? {
+                Some(NamespaceAnswer::Attributes(found)) if may_read(&found) => found,
+                _ => continue,
+            };
             if buckets.len() == limit {
                 continuation_token = buckets.last().and_then(|last| last.name.clone());
-                break;
+                break 'pages;
             }
             buckets.push(dto::Bucket {
                 bucket_region: Some(region.clone()),

@@ -9,7 +9,9 @@ use dfs_common::wire::members::REVOKED_MAX;
 use dfs_common::wire::snapshots::BACKUPS_MAX;
 
 use super::machine::State;
+use super::snapshots::SHARE_DIVISOR;
 use crate::store::{Store, StoreError};
+use crate::volumes;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NearLimit {
@@ -24,10 +26,23 @@ impl<S: Store> State<S> {
     pub fn near_limits(&self) -> Result<Vec<NearLimit>, StoreError> {
         let (catalog, roster) = (self.catalog(), self.roster()?);
         let feeds = self.feeds(dfs_common::Timestamp::from_nanos(0))?.feeds;
+        let kept = catalog
+            .protection
+            .schedules
+            .values()
+            .map(|it| it.retention.total() as usize);
+        // A volume gets no more than its share of the room that the others leave.
+        let needed = kept.clone().sum::<usize>() + SHARE_DIVISOR * kept.max().unwrap_or(0);
         let all = [
             ("snapshots", catalog.count(), SNAPSHOTS_MAX),
             ("bases of clones", catalog.bases.len(), BASES_MAX),
             ("schedules", catalog.protection.schedules.len(), SCHEDULES_MAX),
+            ("places that schedules of snapshots need", needed, SNAPSHOTS_MAX),
+            (
+                "volumes that record opens",
+                volumes::recorded(&self.store)?.len(),
+                volumes::RECORDED_MAX,
+            ),
             ("backups", catalog.protection.backups.len(), BACKUPS_MAX),
             ("feeds", feeds.len(), FEEDS_MAX),
             ("roles and groups", roster.roles.len() + roster.groups.len(), ROSTER_MAX),

@@ -32,6 +32,8 @@ const PAUSE_MAX: Duration = Duration::from_hours(24);
 const PAUSE_FACTOR: u32 = 100;
 /// Bounds the searches for rules that callers can cause.
 const SEARCH_PAUSE: Duration = Duration::from_millis(250);
+/// The search rests after so many buckets, so 100,000 take it a minute or two.
+const SEARCHED_TOGETHER: usize = 256;
 /// Buckets take turns by the page, so that a large one does not hold up the others.
 const TURNS_MAX: usize = 4;
 const REMOVED_TOGETHER: usize = 16;
@@ -103,26 +105,32 @@ impl Sweeper {
         let host = self.edge.host();
         let root = host.attributes(self.store.settings.root).await?;
         let names = self.store.directories.sorted(host, &root).await?;
-        let (mut buckets, mut reads, mut targets) = (Vec::new(), Vec::new(), HashSet::new());
-        for entry in &*names {
-            if let Some(bucket) = entry
+        let mut buckets = names.iter().filter_map(|entry| {
+            let name = entry
                 .text
                 .strip_suffix('/')
-                .filter(|it| s3s::path::check_bucket_name(it))
-            {
-                let (inode, name) = (entry.inode, LIFECYCLE_ATTRIBUTE.to_vec());
-                buckets.push((bucket.to_owned(), inode));
-                reads.push(NamespaceRead::GetXattr { inode, name });
+                .filter(|it| s3s::path::check_bucket_name(it))?;
+            Some((name, entry.inode))
+        });
+        let mut targets = HashSet::new();
+        loop {
+            let (page, began): (Vec<_>, _) = (buckets.by_ref().take(SEARCHED_TOGETHER).collect(), Instant::now());
+            let read = |&(_, inode): &(_, InodeId)| NamespaceRead::GetXattr {
+                inode,
+                name: LIFECYCLE_ATTRIBUTE.to_vec(),
+            };
+            let reads: Vec<_> = page.iter().map(read).collect();
+            for ((name, inode), answer) in page.into_iter().zip(host.read_uncached(&reads).await?) {
+                if let Ok(NamespaceAnswer::Xattr(bytes)) = answer {
+                    let (name, attribute) = (name.to_owned(), bytes.into());
+                    targets.insert(Target { name, inode, attribute });
+                }
             }
-        }
-        let answers = host.read_uncached(&reads).await?;
-        for ((name, inode), answer) in buckets.into_iter().zip(answers) {
-            if let Ok(NamespaceAnswer::Xattr(bytes)) = answer {
-                let attribute = bytes.into();
-                targets.insert(Target { name, inode, attribute });
+            if reads.len() < SEARCHED_TOGETHER {
+                return Ok(targets);
             }
+            sleep((began.elapsed() * PAUSE_FACTOR).min(SEARCH_PAUSE)).await;
         }
-        Ok(targets)
     }
 
     async fn watch(self: Arc<Self>, target: Target) {

@@ -56,10 +56,12 @@ dfs_common::error_code!(Refusal {
     HasSnapshots | Restoring => Busy,
 });
 
+pub(in crate::state) const SHARE_DIVISOR: usize = 16;
+
 /// The snapshots that a volume may have while the cluster has room for so many more. The share
 /// shrinks with the room, so a few volumes cannot take all.
 fn share_of(free: usize) -> usize {
-    (free / 16).max(2)
+    (free / SHARE_DIVISOR).max(2)
 }
 
 fn outcome(made: OpResult<Vec<Snapshot>>) -> Result<Outcome, StoreError> {

@@ -12,4 +12,5 @@ mod reads;
 mod saved;
 mod view;
 
+pub(super) use commands::SHARE_DIVISOR;
 pub(super) use saved::versions_of;

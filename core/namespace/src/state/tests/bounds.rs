@@ -134,3 +134,15 @@ fn a_table_is_reported_from_four_fifths_on() {
     assert!(take(&mut bench, &volumes));
     assert_eq!(near(&bench), ["snapshots"]);
 }
+
+#[test]
+fn schedules_are_reported_long_before_they_stall() {
+    let (mut bench, volumes) = with_volumes(37, 16);
+    for (count, &volume) in (1..).zip(&volumes) {
+        let schedule = SnapshotChange::Schedule(volume, Some("hourly=500".parse().unwrap()));
+        change(&mut bench, schedule).unwrap();
+        assert_eq!(bench.state.near_limits().unwrap().len(), usize::from(count >= 11));
+    }
+    // With one more volume, the share would be less than a schedule keeps.
+    assert!((0..501).all(|_| take(&mut bench, &volumes)));
+}
