@@ -152,21 +152,26 @@ impl Bucket {
     pub(super) async fn open(&self, name: &str) -> S3Result<Self> {
         let (directories, root) = (&self.store.directories, self.store.settings.root);
         let name = ValidName::new(name).map_err(|_| s3_error!(InvalidBucketName))?;
-        // Names of buckets are no secret in S3, and the group shows an anonymous caller no missing
-        // ones.
-        let client = if self.visitor.identity.is_anonymous() {
-            &self.visitor.host
+        let is_anonymous = self.visitor.identity.is_anonymous();
+        // The shared session caches nothing, so asking for the kind would be a second request.
+        let found = if self.visitor.is_sharing && !is_anonymous {
+            let found = self.client().lookup(root, &name).await.if_there()?;
+            found.filter(|it| it.kind == FileKind::Directory).map(|it| it.inode)
         } else {
-            self.client()
+            // Names of buckets are no secret in S3, and the group shows an anonymous caller no
+            // missing ones.
+            let client = if is_anonymous {
+                &self.visitor.host
+            } else {
+                self.client()
+            };
+            let Some(inode) = client.child(root, &name).await.if_there()? else {
+                return Err(s3_error!(NoSuchBucket));
+            };
+            let is_directory = directories.is_directory(self.client(), inode).await.if_there()?;
+            (is_directory == Some(true)).then_some(inode)
         };
-        let inode = client
-            .child(root, &name)
-            .await
-            .if_there()?
-            .ok_or_else(|| s3_error!(NoSuchBucket))?;
-        if directories.is_directory(self.client(), inode).await.if_there()? != Some(true) {
-            return Err(s3_error!(NoSuchBucket));
-        }
+        let inode = found.ok_or_else(|| s3_error!(NoSuchBucket))?;
         Ok(Self { inode, ..self.clone() })
     }
 
