@@ -13,6 +13,7 @@
 //! guards against accidents only; servers compare the [`digest`](super::digest).
 
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -35,6 +36,9 @@ const LOCK_PATIENCE: Duration = Duration::from_secs(2);
 /// When sled is closed, it writes its data out. After a failed write it waits for that forever, so
 /// dropping a database waits at most this long.
 const CLOSES_WITHIN: Duration = Duration::from_secs(10);
+
+/// Threads that check the rows at a start. Most rows are in a few tables, so more would not help.
+const CHECKING_THREADS: usize = 4;
 
 /// Key of the checksum. It sorts after the keys of all rows.
 pub(super) const CHECKSUM_KEY: [u8; 2] = [0xff, 0x01];
@@ -77,22 +81,48 @@ impl Sum {
     }
 }
 
-/// Computes the sum of all rows, and checks it against the checksum of the last batch.
-fn checked_sum(tree: &sled::Tree) -> Result<Sum, Box<dyn std::error::Error + Send + Sync>> {
-    let mut recorded = None;
+type OpenError = Box<dyn std::error::Error + Send + Sync>;
+
+/// Takes tables, by the first byte of their keys, until none is left, and adds up their rows.
+fn sum_of_tables(tree: &sled::Tree, next: &AtomicUsize) -> sled::Result<Sum> {
     let mut sum = Sum::default();
-    for row in tree {
-        let (key, value) = row?;
-        if key == CHECKSUM_KEY {
-            let bytes: &[u8] = &value;
-            recorded = Some(u128::from_le_bytes(
-                bytes.try_into().map_err(|_| "its checksum has a wrong length")?,
-            ));
-        } else {
-            sum.add(&key, &value);
+    while let Ok(table) = u8::try_from(next.fetch_add(1, Ordering::Relaxed)) {
+        let rows = match table {
+            0 => tree.range(..[1_u8]),
+            _ => tree.scan_prefix([table]),
+        };
+        for row in rows {
+            let (key, value) = row?;
+            if key != CHECKSUM_KEY {
+                sum.add(&key, &value);
+            }
         }
     }
-    if recorded.unwrap_or(0) == sum.checksum {
+    Ok(sum)
+}
+
+/// Computes the sum of all rows, and checks it against the checksum of the last batch.
+fn checked_sum(tree: &sled::Tree) -> Result<Sum, OpenError> {
+    let next = AtomicUsize::new(0);
+    let read = || tolerated(|| sum_of_tables(tree, &next));
+    let parts = thread::scope(|scope| {
+        let spawn = |_| thread::Builder::new().spawn_scoped(scope, read).ok();
+        let others: Vec<_> = (1..CHECKING_THREADS).filter_map(spawn).collect();
+        let mut parts = vec![read()];
+        parts.extend(others.into_iter().map(|other| other.join().flatten()));
+        parts
+    });
+    let mut sum = Sum::default();
+    for part in parts {
+        let part = part.map_err(|_| "reading it panicked on damaged files")??;
+        sum.checksum = sum.checksum.wrapping_add(part.checksum);
+        sum.bytes += part.bytes;
+    }
+    let recorded = match tree.get(CHECKSUM_KEY)? {
+        Some(bytes) => u128::from_le_bytes((*bytes).try_into().map_err(|_| "its checksum has a wrong length")?),
+        None => 0,
+    };
+    if recorded == sum.checksum {
         Ok(sum)
     } else {
         Err("its rows do not add up to its checksum: some are lost or damaged".into())
@@ -139,7 +169,7 @@ pub(super) struct Database {
 
 impl Database {
     /// Opens or creates the database, and computes the sum of its rows.
-    pub(super) fn open(path: PathBuf) -> Result<(Self, Sum), Box<dyn std::error::Error + Send + Sync>> {
+    pub(super) fn open(path: PathBuf) -> Result<(Self, Sum), OpenError> {
         let config = sled::Config::new()
             .path(&path)
             .cache_capacity(CACHE_BYTES)
@@ -162,7 +192,11 @@ impl Database {
             }
             let tree = database.open_tree("rows")?;
             redo(&database, &tree)?;
-            let sum = checked_sum(&tree);
+            let (recovery_ms, sum) = (start.elapsed().as_millis(), checked_sum(&tree));
+            if database.was_recovered() {
+                let check_ms = start.elapsed().as_millis() - recovery_ms;
+                tracing::info!(recovery_ms, check_ms, "the applied state was read");
+            }
             Ok::<_, sled::Error>((database, tree, sum))
         });
         match opened {

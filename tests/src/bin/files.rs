@@ -102,12 +102,12 @@ impl Run<'_> {
 
     /// Returns how long a follower takes from its start until it has applied all changes made
     /// before.
-    fn restart(&mut self, what: &str, end: impl FnOnce(&str)) -> Result<Duration> {
-        let name = if self.cluster.leader() == "meta-3" {
-            "meta-2"
-        } else {
-            "meta-3"
-        };
+    fn restart(&mut self, what: &str, follower: usize, end: impl FnOnce(&str)) -> Result<Duration> {
+        let leader = self.cluster.leader();
+        let mut followers = ["meta-1", "meta-2", "meta-3"]
+            .into_iter()
+            .filter(|name| leader != *name);
+        let name = followers.nth(follower).context("a follower is missing")?;
         end(name);
         sleep(Duration::from_secs(2));
         let (wanted, _) = self.progress(name).context("the cluster has no status")?;
@@ -122,17 +122,21 @@ impl Run<'_> {
 
     fn measure(&mut self, files: u64) -> Result<bool> {
         let cluster = self.cluster;
-        let crash = self.restart("a start after a crash", |name| cluster.kill(name))?;
-        let clean = self.restart("a clean start", |name| {
+        // sled reads what it has written since its last start, so a second start would be faster.
+        let crash = self.restart("a start after a crash", 0, |name| cluster.kill(name))?;
+        let clean = self.restart("a clean start", 1, |name| {
             let pid = cluster.pid(name);
             shell(&format!(
                 "kill {pid}; while grep -qs '^State:.[^Z]' /proc/{pid}/status; do sleep .1; done"
             ));
         })?;
-        self.restart("a start with an empty disk", |name| {
+        self.restart("a start with an empty disk", 0, |name| {
             cluster.kill(name);
             shell(&format!("rm -r {}/nodes/{name}/data", cluster.data.display()));
         })?;
+        let logs = format!("{}/log/meta-*.log", cluster.data.display());
+        let read = shell(&format!("grep -ho 'recovery_ms=.*' {logs} | xargs"));
+        println!("starts have read the rows in {}", read.trim());
         let (began, mut rotate) = (Instant::now(), Command::new(dfs_binary()));
         rotate
             .args(["keys", "rotate", "--wait"])
@@ -140,10 +144,7 @@ impl Run<'_> {
         let rotated = rotate.arg("--cluster").arg(cluster.config()).output()?;
         ensure!(rotated.status.success(), "{}", String::from_utf8_lossy(&rotated.stderr));
         let rate = files as f64 / self.report("a rotation", began)?.as_secs_f64();
-        let made = shell(&format!(
-            "grep -h 'snapshot made' {}/log/meta-*.log | grep -o 'ms=[0-9]*' | xargs",
-            cluster.data.display()
-        ));
+        let made = shell(&format!("grep -h 'snapshot made' {logs} | grep -o 'ms=[0-9]*' | xargs"));
         println!("{rate:.0} keys a second; Raft snapshots were made in {}", made.trim());
         Ok(clean <= CLEAN_START_MAX
             && crash <= CRASH_START_MAX
