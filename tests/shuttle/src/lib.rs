@@ -12,6 +12,8 @@ extern crate self as dfs_disk;
 extern crate self as dfs_tasks;
 extern crate self as parking_lot;
 
+#[path = "../../../dfs-meta/src/store/block.rs"]
+mod block;
 mod condvar;
 #[path = "../../../dfs-disk/src/lib.rs"]
 pub mod disk;
