@@ -1,5 +1,5 @@
-//! A simulated hard disk that counts seeks and bytes. It stores no zeros, so it can be as large as a
-//! real one. It has no faults and no cache: [`SimDisk`](super::SimDisk) is for crashes.
+//! A simulated hard disk that counts seeks and bytes. It stores no zeros, so it can be as large as
+//! a real one. It has no faults and no cache: [`SimDisk`](super::SimDisk) is for crashes.
 //!
 //! A seek is counted for each access that does not continue the one before, for the inode of each
 //! file that is opened, for each sync, and for each block of the directory that is listed.

@@ -1,5 +1,5 @@
-//! The store on disk: sled with sealed values. The key of each [item](super::items) is the associated
-//! data of its value, so one that was moved to another key does not open.
+//! The store on disk: sled with sealed values. The key of each [item](super::items) is the
+//! associated data of its value, so one that was moved to another key does not open.
 //!
 //! The database is in a numbered subdirectory. sled does not return the space of removed rows to
 //! the file system. So a database that is much larger than its rows is copied to the next number

@@ -21,8 +21,9 @@ def run(program, line):
 
 
 def formats():
-    paths = [f"{DATA}/nodes/meta-{number}/data/node.json" for number in (1, 2, 3)]
-    return {json.loads(subprocess.check_output(["cat", path]))["format"] for path in paths}
+    names = [f"{role}-{number}" for role in ("meta", "storage") for number in (1, 2, 3)]
+    paths = [f"{DATA}/nodes/{name}/data/node.json" for name in names]
+    return [json.loads(subprocess.check_output(["cat", path]))["format"] for path in paths]
 
 
 def stop(name):
@@ -119,16 +120,17 @@ roll(DFS, new_protocol)
 replace_mount(DFS)
 until("all run the new release", lambda: ask("upgrade status")["can_finalize"])
 dfs("upgrade finalize")
-until("the new format", lambda: min(formats()) > max(old_formats))
+until("the new format", lambda: all(new > old for new, old in zip(formats(), old_formats, strict=True)), 90)
 time.sleep(2)
 report("finalizing")
 assert ask("upgrade status")["protocol"] == new_protocol and "finalize-upgrade" in dfs("audit search --user admin-1")
 os.mkdir("refused")
 assert "upgrade the older one" in run(OLD, "mount refused").stderr
-stop("meta-1")
-assert "use a newer dfs" in run(OLD, f"dev start meta-1 --data {DATA}").stderr
-cluster.dev("start meta-1")
-heal()
+for server in ("meta-1", "storage-1"):
+    stop(server)
+    assert "use a newer dfs" in run(OLD, f"dev start {server} --data {DATA}").stderr
+    cluster.dev(f"start {server}")
+    heal()
 fresh = mount("fresh")
 for name, writer in writers.items():
     writer.finish(f"{fresh}/{name}")

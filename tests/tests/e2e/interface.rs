@@ -13,7 +13,7 @@ use dfs_tests::{DevCluster, Finished, run, step};
 use serde_json::Value;
 
 /// Verbs and their arguments, for a healthy cluster that `fill.sh` has filled.
-const HEALTHY: [(&str, &str); 75] = [
+const HEALTHY: [(&str, &str); 76] = [
     ("acl check", "--as alice mnt/project/plan"),
     ("acl explain", "--as alice mnt/project/plan"),
     ("acl get", "mnt/project/plan"),
@@ -84,6 +84,7 @@ const HEALTHY: [(&str, &str); 75] = [
     ("trash list", "mnt"),
     ("txn list", ""),
     ("upgrade status", ""),
+    ("user import", "users.csv"),
     ("user list", ""),
     ("user show", "alice"),
     ("verify", "mnt/files/text"),
@@ -200,6 +201,7 @@ fn json_has_the_fields_of_every_release() {
     ok("echo 'a long passphrase' > passphrase; dfs backup init repository");
     ok("cd mnt/project; dfs snapshot create . --name first; mv after-rotation renamed");
     ok("dfs machine add");
+    ok("printf 'name\\ndora\\nno name!\\n' > users.csv");
     ok("mkdir mnt/gone; dfs removal start mnt/gone --wait");
     HEALTHY.into_iter().for_each(check);
     check_json("token inspect", || ok("dfs token inspect kept/valid.token"));
