@@ -10,14 +10,7 @@ use super::error::StoreError;
 use super::format::{SEGMENT_HEADER_BYTES, SegmentHeader, SegmentHeaderRead, SegmentState};
 use super::inventory::header_from_record;
 use super::segments::segment_name;
-
-/// What [`ChunkStore::check_header`] has found.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum HeaderCheck {
-    Sound,
-    /// The header was damaged, and is written again. The text is for people.
-    Rebuilt(String),
-}
+use super::types::HeaderCheck;
 
 impl ChunkStore {
     /// Checks one more header. `None`: none is left.

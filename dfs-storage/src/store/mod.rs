@@ -65,10 +65,9 @@ use self::superblock::{SUPERBLOCK_COPY_FILE, SUPERBLOCK_FILE, heal_superblock, s
 use self::types::Urgency;
 
 pub use error::StoreError;
-pub use headers::HeaderCheck;
 pub use types::{
-    ChunkRead, DigestOf, MaintainReport, REMEMBERED_REQUESTS, RecoveryReport, Rot, SEGMENT_SIZE_BYTES, Selection,
-    StoreFormat, StoreOptions, Usage,
+    ChunkRead, DigestOf, HeaderCheck, MaintainReport, REMEMBERED_REQUESTS, RecoveryReport, Rot, SEGMENT_SIZE_BYTES,
+    Selection, StoreFormat, StoreOptions, Usage,
 };
 
 /// The fewest segments with which a store works.

@@ -183,3 +183,11 @@ impl Selection {
         snapshot.map_or(Some(Self::Present), |slot| live.of_data(data, slot).map(Self::AsOf))
     }
 }
+
+/// What the check of a segment's header has found.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HeaderCheck {
+    Sound,
+    /// The header was damaged, and is written again. The text is for people.
+    Rebuilt(String),
+}

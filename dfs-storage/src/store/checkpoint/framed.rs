@@ -13,7 +13,7 @@ use std::io;
 use dfs_common::{ChainId, ChunkId, ChunkIndex, DataId, SessionId};
 use dfs_disk::DiskFile;
 
-use super::{BATCH_CHUNKS, Checkpoint, ChunkSink};
+use super::contents::{BATCH_CHUNKS, Checkpoint, ChunkSink};
 use crate::store::format::{Reader, Writer};
 use crate::store::index::Index;
 use crate::store::packed::unpack;

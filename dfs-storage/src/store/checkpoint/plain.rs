@@ -2,7 +2,7 @@
 
 use dfs_common::{ChainId, ChunkId};
 
-use super::{BATCH_CHUNKS, Checkpoint, ChunkSink, MAGIC};
+use super::contents::{BATCH_CHUNKS, Checkpoint, ChunkSink, MAGIC};
 use crate::store::entry::Entry;
 use crate::store::format::{FILE_VERSION, Reader, Writer};
 use crate::store::index::Index;
