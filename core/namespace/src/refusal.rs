@@ -43,8 +43,8 @@ pub(crate) enum Refusal {
     MoveOfOther(InodeId),
 
     // A limit is reached.
-    #[error("directory {0} has {max} directories in it, the limit", max = LINK_MAX - 2)]
-    FullDirectory(InodeId),
+    #[error("directory {0} has {1} directories in it, the limit")]
+    FullDirectory(InodeId, u32),
     #[error("inode {0} has {LINK_MAX} names, the limit")]
     TooManyNames(InodeId),
     #[error("{PROBES} names of directory {0} have the same hash; choose another name")]

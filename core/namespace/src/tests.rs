@@ -7,6 +7,7 @@ use dfs_common::wire::namespace::{
 };
 use dfs_common::{ActorId, CutEpoch, CutKind, ErrorCode, InodeId, Level, Policy, PolicyChange, Timestamp};
 
+use super::ops::link::DIRECTORY_LINKS_MAX;
 use super::ops::rename::DEPTH_MAX;
 use crate::command::{CommandKind, Outcome};
 use crate::store::{MemoryStore, Rows, keys};
@@ -238,6 +239,27 @@ fn directories_count_links_and_refuse_too_many() {
     );
     bench.rmdir(TOP, "e").unwrap();
     assert_eq!(bench.stat(TOP).unwrap().nlink, 3);
+}
+
+#[test]
+fn a_finalized_cluster_has_room_for_a_directory_of_each_user() {
+    let mut bench = Bench::new();
+    bench.submit(CommandKind::Finalize(37));
+    let home = bench.mkdir(TOP, "home").unwrap().inode;
+    bench.force_nlink(home, LINK_MAX);
+    bench.mkdir(home, "made").unwrap();
+    bench.mkdir(TOP, "moved").unwrap();
+    bench
+        .rename((TOP, "moved"), (home, "moved"), RenameMode::Replace)
+        .unwrap();
+    bench.mkdir(TOP, "exchanged").unwrap();
+    bench.create(home, "file").unwrap();
+    bench
+        .rename((TOP, "exchanged"), (home, "file"), RenameMode::Exchange)
+        .unwrap();
+    assert_eq!(bench.stat(home).unwrap().nlink, LINK_MAX + 3);
+    bench.force_nlink(home, DIRECTORY_LINKS_MAX);
+    assert_eq!(bench.mkdir(home, "last"), Err(ErrorCode::TooManyLinks));
 }
 
 #[test]

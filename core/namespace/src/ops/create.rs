@@ -101,7 +101,7 @@ pub(crate) fn mkdir<S: Rows + ?Sized>(
 ) -> OpResult<NamespaceChange> {
     let mut directory = tx.directory(parent)?;
     let slot = tx.vacancy(parent, name)?;
-    check_room(parent, &directory)?;
+    check_room(tx, parent, &directory)?;
     directory.nlink += 1;
     let mode = NewMode {
         mode: mode.mode | inherited_by_directory(directory.mode),

@@ -13,6 +13,9 @@ use crate::store::{self, Rows, keys};
 use crate::transaction::{Transaction, get_inode};
 use crate::{removed, volumes};
 
+/// Room for a home directory or a bucket of each user. Protocol 36 has the limit of a file's names.
+pub(crate) const DIRECTORY_LINKS_MAX: u32 = 1_000_000_002;
+
 /// The checks are in the kernel's order: first the name, then the inode.
 pub(crate) fn link<S: Rows + ?Sized>(
     tx: &mut Transaction<'_, '_, S>,
@@ -58,9 +61,13 @@ pub(crate) fn link<S: Rows + ?Sized>(
 }
 
 /// Checks that a directory may get another subdirectory, whose `..` is a link to it.
-pub(super) fn check_room(inode: InodeId, directory: &InodeRow) -> OpResult<()> {
-    if has_room_for_link(directory.nlink) {
+pub(super) fn check_room<S: Rows + ?Sized>(
+    tx: &Transaction<'_, '_, S>,
+    inode: InodeId,
+    directory: &InodeRow,
+) -> OpResult<()> {
+    if has_room_for_link(directory.nlink) || (directory.nlink < DIRECTORY_LINKS_MAX && has_protocol_37(tx.rows)?) {
         return Ok(());
     }
-    Err(Refusal::FullDirectory(inode).into())
+    Err(Refusal::FullDirectory(inode, directory.nlink - 2).into())
 }

@@ -7,7 +7,7 @@ mod create;
 mod hold;
 pub(crate) mod inline;
 mod length;
-mod link;
+pub(crate) mod link;
 mod lock;
 pub(crate) mod rename;
 mod replace;

@@ -95,7 +95,7 @@ fn move_over<S: Rows + ?Sized>(
     let moves_directory = moved.is_directory();
     let replaces_directory = replaced.as_ref().is_some_and(|(_, row)| row.is_directory());
     if moves_directory && parent != new_parent && !replaces_directory {
-        check_room(new_parent, &tx.directory(new_parent)?)?;
+        check_room(tx, new_parent, &tx.directory(new_parent)?)?;
     }
     // Remove the old entry first: within one directory, its slot may be the best one for the new
     // name.
@@ -137,10 +137,10 @@ fn exchange<S: Rows + ?Sized>(
 ) -> OpResult<NamespaceChange> {
     let (goes, comes) = (u32::from(one.is_directory()), u32::from(other.is_directory()));
     if from.0 != to.0 && goes > comes {
-        check_room(to.0, &tx.directory(to.0)?)?;
+        check_room(tx, to.0, &tx.directory(to.0)?)?;
     }
     if from.0 != to.0 && comes > goes {
-        check_room(from.0, &tx.directory(from.0)?)?;
+        check_room(tx, from.0, &tx.directory(from.0)?)?;
     }
     let mut directory = tx.directory(from.0)?;
     tx.count_entries(&mut directory, 0)?;

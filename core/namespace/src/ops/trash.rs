@@ -79,7 +79,7 @@ pub(crate) fn restore<S: Rows + ?Sized>(
     {
         (*above, *place) = (parent, slot.0);
         row.nlink = 2;
-        check_room(parent, &directory)?;
+        check_room(tx, parent, &directory)?;
         directory.nlink += 1;
     } else {
         let last = row.home.directories().next().unwrap_or(parent);

@@ -46,6 +46,9 @@ const MEMORY_MAX_MIB: u64 = 2_048;
 struct Options {
     #[arg(long, default_value_t = 10_000_000, value_parser = clap::value_parser!(u32).range(1_000..))]
     users: u32,
+    /// One for every hundred users, unless this is given.
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
+    volumes: Option<u32>,
     /// Metadata servers.
     #[arg(long, default_value_t = 3)]
     meta: u32,
@@ -236,7 +239,7 @@ async fn run(options: &Options) -> Result<bool> {
         dfs: FileSystem::connect(cluster.config()).await?,
         gateway: gateway.context("no gateway is listed")?.address,
         users: options.users,
-        volumes: options.users / 100,
+        volumes: options.volumes.unwrap_or(options.users / 100),
         cluster,
     };
     Box::pin(run.measure(options)).await
