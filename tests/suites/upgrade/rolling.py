@@ -94,7 +94,9 @@ os.mkdir(OLD_MOUNT)
 atexit.register(run, DFS, f"dev down --force --data {DATA}")
 assert run(OLD, f"dev up {OLD_MOUNT} --data {DATA}").returncode == 0
 old_protocol, new_protocol = (int(run(it, "version").stdout.split()[-1].strip(")")) for it in (OLD, DFS))
-old_formats = formats()
+# A new cluster raises its metadata format a moment after its start.
+old_formats = [25, 25, 25, 6, 6, 6]
+until("the formats of the release before", lambda: formats() == old_formats)
 new_mount, alice = mount("new"), mount("alice", user("alice"))
 dfs(f"volume create {new_mount}/alice --owner alice --bytes 1G")
 dfs(f"volume create {new_mount}/kept")
@@ -109,7 +111,8 @@ assert f"protocol {old_protocol}" in refusal()
 keep(OLD, "before")
 join(DFS, "new-host")
 roll(DFS, new_protocol)
-assert formats() == old_formats and OLD_MOUNT in refusal()
+assert formats() == old_formats
+assert OLD_MOUNT in (why := refusal()), why
 join(OLD, "old-host")
 replace_mount(DFS)
 keep(DFS, "forward")

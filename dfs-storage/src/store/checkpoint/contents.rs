@@ -45,7 +45,7 @@ pub(in crate::store) struct Checkpoint {
     /// Counts the checkpoints of a store. 0 in format 6.
     pub(in crate::store) number: u64,
     /// `Some` if a start need not read the headers of `segments`, nor those of these free slots;
-    /// see [`super::changed`].
+    /// see [`crate::store::changed`].
     pub(in crate::store) free: Option<Vec<u32>>,
 }
 
