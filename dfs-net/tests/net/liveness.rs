@@ -149,8 +149,11 @@ async fn an_end_is_noticed_at_once_and_ends_requests_under_way() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn another_process_in_its_place_is_its_death() {
     let ca = authority();
-    let mut first = Process::start(&ca, any_port());
+    // Only the answer on TCP shows that the process is another, so the port must be free there.
+    let address = TcpListener::bind(any_port()).unwrap().local_addr().unwrap();
+    let mut first = Process::start(&ca, address);
     let (_endpoint, peer) = caller(&ca, first.address).await;
+    assert!(ask(&peer, false).await.unwrap());
     let watched = watch(&peer, None);
     sleep(Duration::from_millis(200)).await;
     first.kill();
