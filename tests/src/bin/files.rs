@@ -97,7 +97,7 @@ impl Run<'_> {
     fn has_applied(&self, name: &str) -> Result<bool> {
         let server = Process::list(self.cluster)?.into_iter().find(|it| it.name == name);
         let metrics = server.context("a server is not listed")?.scrape()?;
-        Ok(metrics.value("dfs_metadata_unapplied_entries")?.parse::<u64>()? <= 100)
+        Ok(metrics.value("dfs_metadata_unapplied_entries")?.parse::<f64>()? <= 100.0)
     }
 
     /// Returns how long a follower takes from its start until it has applied all changes made
