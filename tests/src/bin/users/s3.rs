@@ -1,6 +1,7 @@
 //! Signed S3 requests with any key, over a pool of connections.
 
 use std::sync::Mutex;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use aws_lc_rs::digest::{SHA256, digest};
@@ -9,6 +10,8 @@ use dfs_common::TokenId;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
+/// A gateway closes a connection that was idle for twice as long.
+const IDLE_MAX: Duration = Duration::from_secs(10);
 const SIGNED: &str = "host;x-amz-content-sha256;x-amz-date";
 
 /// An access key and its secret.
@@ -18,7 +21,7 @@ pub(crate) struct Gateway {
     address: String,
     /// Of all signatures. A gateway accepts it for 15 minutes.
     time: String,
-    idle: Mutex<Vec<BufReader<TcpStream>>>,
+    idle: Mutex<Vec<(Instant, BufReader<TcpStream>)>>,
 }
 
 fn mac(key: &[u8], text: &str) -> Vec<u8> {
@@ -55,8 +58,8 @@ impl Gateway {
     /// Returns the status and the body.
     pub(crate) async fn call(&self, key: &Key, line: (&str, &str), body: &[u8]) -> Result<(u16, Vec<u8>)> {
         let idle = self.idle.lock().ok().and_then(|mut idle| idle.pop());
-        let mut stream = match idle {
-            Some(stream) => stream,
+        let mut stream = match idle.filter(|(since, _)| since.elapsed() < IDLE_MAX) {
+            Some((_, stream)) => stream,
             None => BufReader::new(TcpStream::connect(&self.address).await?),
         };
         stream
@@ -80,7 +83,7 @@ impl Gateway {
         let mut answer = vec![0; length];
         stream.read_exact(&mut answer).await?;
         if stays_open && let Ok(mut idle) = self.idle.lock() {
-            idle.push(stream);
+            idle.push((Instant::now(), stream));
         }
         Ok((status, answer))
     }
