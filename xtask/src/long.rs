@@ -81,7 +81,7 @@ const ALL: &[Long] = &[
     },
     Long {
         name: "disks",
-        takes: "5 min",
+        takes: "10 min",
         what: "starts, checkpoints and memory of a node with a full simulated hard disk of 16 TB",
         run: |_| {
             let mut tests = cargo("test --release --package dfs-storage --lib -- full_disk --nocapture");
