@@ -30,7 +30,7 @@ const CREATORS_MAX: NonZeroUsize = NonZeroUsize::new(1 << 12).unwrap();
 
 /// Why a user's request is refused.
 #[derive(Debug, thiserror::Error)]
-enum CapabilityError {
+pub(super) enum CapabilityError {
     #[error("{0} capabilities in one request; {PRESENTED_MAX} are allowed")]
     TooMany(usize),
     #[error("client-{} shows a forged capability for data {data}", .user.0)]
@@ -39,12 +39,16 @@ enum CapabilityError {
     NotForUsers { user: UserId },
     #[error("client-{} has shown no capability for this use of data {data}", .user.0)]
     Missing { user: UserId, data: DataId },
+    /// The key comes with the first heartbeat after the cluster's first user was added.
+    #[error("this node does not have the key of capabilities yet")]
+    NoKey,
 }
 
 dfs_common::error_code!(CapabilityError {
     TooMany => BadMessage,
     Forged | NotForUsers => Unauthorized,
     Missing => NoCapability,
+    NoKey => Overloaded,
 });
 
 type OfData = BTreeMap<(SessionId, Option<SnapshotSlot>), Capability>;
@@ -127,8 +131,8 @@ impl Capabilities {
         if shown.len() > PRESENTED_MAX {
             return Err(CapabilityError::TooMany(shown.len()).into());
         }
-        let forged = |capability: &&Capability| !key.is_some_and(|key| key.made(user, capability));
-        if let Some(forged) = shown.iter().find(forged) {
+        let key = key.ok_or(CapabilityError::NoKey)?;
+        if let Some(forged) = shown.iter().find(|it| !key.made(user, it)) {
             let data = forged.data;
             return Err(CapabilityError::Forged { user, data }.into());
         }
@@ -186,8 +190,9 @@ impl Capabilities {
             Needs::DataIds(data_ids, how, session) => (data_ids, how, session),
             Needs::Refused => return Err(CapabilityError::NotForUsers { user }.into()),
         };
+        let key = key.ok_or(CapabilityError::NoKey)?;
         let fits = |capability: &Capability| {
-            let is_present = key.is_some_and(|key| capability.epoch >= key.epoch);
+            let is_present = capability.epoch >= key.epoch;
             let allows = match how {
                 Use::Read(snapshot) => {
                     capability.following == 0
@@ -324,6 +329,18 @@ mod tests {
         assert!(!allows(3, ALICE, remove(&[10], CutEpoch(1))));
         assert!(!allows(3, BOB, remove(&[10], CutEpoch::NONE)));
         assert!(!allows(4, ALICE, remove(&[10], CutEpoch::NONE)));
+    }
+
+    #[test]
+    fn the_first_user_is_told_to_retry_until_the_node_has_the_key() {
+        let known = Capabilities::default();
+        let capability = key(1).grant(ALICE, SessionId(5), place(9, CutEpoch::NONE), (true, true));
+        for early in [
+            known.present(None, ALICE, &[capability]),
+            known.check(None, ALICE, &read(9, 5)),
+        ] {
+            assert_eq!(early.unwrap_err().retry_class(), dfs_common::RetryClass::Retry);
+        }
     }
 
     #[test]

@@ -17,6 +17,8 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use super::capabilities::CapabilityError;
+
 /// Orders of one server that are remembered, and for how long.
 const ORDERS_MAX: NonZeroUsize = NonZeroUsize::new(4_096).unwrap();
 const ORDER_HOLDS: Duration = Duration::from_secs(30);
@@ -115,7 +117,7 @@ impl Quorum {
         user: UserId,
         shown: &[Capability],
     ) -> Result<Vec<Capability>> {
-        let (keys, common) = (*self.keys.lock(), common.ok_or(Refusal::Unvouched(user))?);
+        let (keys, common) = (*self.keys.lock(), common.ok_or(CapabilityError::NoKey)?);
         let shown = shown.iter().take(SHOWN_MAX);
         let copies: Vec<_> = shown
             .map(|it| {
