@@ -148,6 +148,8 @@ pub enum GatewayRequest {
     Leave(String),
     S3Keys,
     Limits,
+    /// Saves a caller who is new to the gateway a request. From protocol 37 on.
+    IdentifyAndBorrow(Credential),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -157,6 +159,7 @@ pub enum GatewayAnswer {
     Noted,
     S3Keys(Vec<Identity>),
     Limits(RateLimits),
+    IdentityAndLoan(Identity, Loan),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

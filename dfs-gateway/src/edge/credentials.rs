@@ -8,8 +8,8 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use dfs_client::Client;
 use dfs_common::token::TOKEN_MAX_BYTES;
-use dfs_common::wire::gateway::{Credential, GatewayAnswer, GatewayRequest, Identity};
-use dfs_common::{Error, ErrorCode, Result, RetryClass, Timestamp, TokenId};
+use dfs_common::wire::gateway::{Credential, GatewayAnswer, GatewayRequest, Identity, Loan};
+use dfs_common::{Error, ErrorCode, Result, RetryClass, Timestamp, TokenId, UserId};
 use lru::LruCache;
 use parking_lot::Mutex;
 use serde::Deserialize;
@@ -80,6 +80,10 @@ pub(crate) fn unix_seconds() -> i64 {
     now.as_secs().cast_signed()
 }
 
+/// Takes the loan that comes with the lookup of a new credential. A stranger who knows an access
+/// key can waste one each time the gateway has forgotten that key.
+pub(super) type Borrower<'a> = &'a (dyn Fn(UserId, Loan) + Sync);
+
 pub(super) struct Credentials {
     host: Client,
     known: Mutex<LruCache<Fingerprint, (Instant, Result<Principal>)>>,
@@ -95,7 +99,7 @@ impl Credentials {
         }
     }
 
-    pub(super) async fn identify(&self, credential: &Credential) -> Result<Principal> {
+    pub(super) async fn identify(&self, credential: &Credential, borrower: Option<Borrower<'_>>) -> Result<Principal> {
         let key = Fingerprint::from(credential);
         let cached = || {
             let (until, known) = self.known.lock().get(&key).cloned()?;
@@ -117,7 +121,7 @@ impl Credentials {
         if let Some(known) = cached() {
             return known;
         }
-        let known = self.look_up(credential, earlier).await;
+        let known = self.look_up(credential, earlier, borrower).await;
         let lasts = match &known {
             Ok(_) => KNOWN_FOR,
             Err(error) if error.retry_class() == RetryClass::Fatal => REFUSED_FOR,
@@ -131,13 +135,21 @@ impl Credentials {
         known
     }
 
-    async fn look_up(&self, credential: &Credential, earlier: Option<Principal>) -> Result<Principal> {
+    async fn look_up(
+        &self,
+        credential: &Credential,
+        earlier: Option<Principal>,
+        borrower: Option<Borrower<'_>>,
+    ) -> Result<Principal> {
         let identity = match credential {
             Credential::Bearer(text) if let Some(expiry) = provider_token_expiry(text) => Identity {
                 until: Some(expiry),
                 ..self.of_provider_token(text).await?
             },
-            _ => self.ask(credential.clone()).await?,
+            _ => {
+                self.ask(credential.clone(), borrower.filter(|_| earlier.is_none()))
+                    .await?
+            }
         };
         let secret = match (credential, earlier) {
             (_, Some(earlier)) => earlier.secret,
@@ -158,13 +170,20 @@ impl Credentials {
                 }
                 _ => error,
             });
-        self.ask(Credential::S3Key(TokenId::of_user(user?))).await
+        self.ask(Credential::S3Key(TokenId::of_user(user?)), None).await
     }
 
-    async fn ask(&self, credential: Credential) -> Result<Identity> {
-        let request = GatewayRequest::Identify(credential);
-        match self.host.ask_as_gateway(request, LOOKUP_TIME).await? {
-            GatewayAnswer::Identity(identity) => Ok(identity),
+    async fn ask(&self, credential: Credential, borrower: Option<Borrower<'_>>) -> Result<Identity> {
+        let request = match borrower {
+            Some(_) => GatewayRequest::IdentifyAndBorrow(credential),
+            None => GatewayRequest::Identify(credential),
+        };
+        match (self.host.ask_as_gateway(request, LOOKUP_TIME).await?, borrower) {
+            (GatewayAnswer::Identity(identity), _) => Ok(identity),
+            (GatewayAnswer::IdentityAndLoan(identity, loan), Some(take)) => {
+                take(identity.id, loan);
+                Ok(identity)
+            }
             _ => Err(ErrorCode::BadMessage.into()),
         }
     }

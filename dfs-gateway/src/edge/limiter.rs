@@ -60,6 +60,15 @@ impl Limiter {
         }
     }
 
+    /// Takes a loan that came with the user's identity, unless one is at hand or under way.
+    pub(super) fn offer(&self, loan: Loan) {
+        if let Ok(mut state) = self.state.try_lock()
+            && state.needs_loan()
+        {
+            state.accept(loan);
+        }
+    }
+
     /// Waits for the turn of one request. `false`: it would not come in time.
     pub(super) async fn wait(&self, host: &Client, user: UserId) -> bool {
         let (began, place) = (Instant::now(), std::sync::Arc::clone(&self.queue));
@@ -86,31 +95,29 @@ impl Limiter {
 }
 
 impl State {
+    fn needs_loan(&self) -> bool {
+        Instant::now() >= self.until || (self.loan.requests == 0 && !self.is_refused)
+    }
+
+    fn accept(&mut self, loan: Loan) {
+        (self.loan, self.is_refused) = (loan, loan.requests == 0);
+        let lasts = if self.is_refused {
+            Duration::from_millis(loan.retry_ms.into()).min(LOAN_LASTS)
+        } else {
+            LOAN_LASTS
+        };
+        self.until = Instant::now() + lasts;
+    }
+
     /// `false`: there is none before `until`.
     async fn take(&mut self, host: &Client, user: UserId) -> bool {
-        if Instant::now() >= self.until || (self.loan.requests == 0 && !self.is_refused) {
-            *self = match host.ask_as_gateway(GatewayRequest::Borrow(user), LEADER_WAIT).await {
-                Ok(GatewayAnswer::Loan(loan)) => {
-                    let is_refused = loan.requests == 0;
-                    let lasts = if is_refused {
-                        Duration::from_millis(loan.retry_ms.into()).min(LOAN_LASTS)
-                    } else {
-                        LOAN_LASTS
-                    };
-                    Self {
-                        loan,
-                        until: Instant::now() + lasts,
-                        is_refused,
-                        ..*self
-                    }
-                }
-                _ => Self {
-                    loan: share(self.loan),
-                    until: Instant::now() + ALONE,
-                    is_refused: true,
-                    ..*self
-                },
-            };
+        if self.needs_loan() {
+            let answer = host.ask_as_gateway(GatewayRequest::Borrow(user), LEADER_WAIT).await;
+            if let Ok(GatewayAnswer::Loan(loan)) = answer {
+                self.accept(loan);
+            } else {
+                (self.loan, self.until, self.is_refused) = (share(self.loan), Instant::now() + ALONE, true);
+            }
         }
         let has_one = self.loan.requests > 0;
         self.loan.requests -= u32::from(has_one);

@@ -24,7 +24,7 @@ use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 pub(crate) use self::credentials::unix_seconds;
-use self::credentials::{Credentials, LOOKUP_TIME, Principal};
+use self::credentials::{Borrower, Credentials, LOOKUP_TIME, Principal};
 use self::limiter::Limiter;
 
 /// Each has connections of its own, of which servers allow one host 1,024.
@@ -243,7 +243,10 @@ impl Edge {
     }
 
     pub(crate) async fn identify(&self, credential: &Credential) -> Result<Principal> {
-        self.credentials.identify(credential).await
+        let offer = |user, loan| self.account(user, |account| account.limiter.offer(loan));
+        // Only a finalized cluster has a shared session.
+        let borrower = self.shared.initialized().then_some(&offer as Borrower<'_>);
+        self.credentials.identify(credential, borrower).await
     }
 
     fn account<T>(&self, user: UserId, then: impl FnOnce(&mut Account) -> T) -> T {

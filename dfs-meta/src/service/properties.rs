@@ -161,7 +161,7 @@ pub(crate) fn properties(request: &MetaRequest) -> Properties {
         R::DataOwners(_) => from(Hosts, "find the files of chunks").pages(1),
         R::Damage => from(Hosts, "ask for damage").for_one(),
         R::Outvoted(_) => from(Hosts, "report a storage node"),
-        R::Gateway(GatewayRequest::Identify(_)) => GATEWAY.timed(Session).short(0),
+        R::Gateway(GatewayRequest::Identify(_) | GatewayRequest::IdentifyAndBorrow(_)) => GATEWAY.timed(Session).short(0),
         R::Gateway(GatewayRequest::Borrow(_) | GatewayRequest::Report(_) | GatewayRequest::Leave(_)) => GATEWAY.timed(Session),
         R::Gateway(_) => ADMINISTER.timed(Session),
         R::Upgrade(UpgradeRequest::Announce { session, .. }) => of(*session, REPORT).untimed(),

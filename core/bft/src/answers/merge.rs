@@ -64,7 +64,9 @@ fn figure(answer: &R) -> i128 {
         R::KeepAlive(it) => it.time.nanos.into(),
         R::Heartbeat(it) => it.time.nanos.into(),
         R::Keys(KeyServerAnswer::Validity(it)) => it.time.nanos.into(),
-        R::Gateway(GatewayAnswer::Loan(it)) => i128::from(it.requests) - i128::from(it.retry_ms),
+        R::Gateway(GatewayAnswer::Loan(it) | GatewayAnswer::IdentityAndLoan(_, it)) => {
+            i128::from(it.requests) - i128::from(it.retry_ms)
+        }
         R::AwaitedLock(it) => i128::from(it.held.is_some()) << 32 | i128::from(it.ahead),
         R::Leases(Some(it)) => it.len() as i128,
         R::Transaction(TransactionAnswer::List(it)) => it.len() as i128,

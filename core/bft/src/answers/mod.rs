@@ -126,6 +126,9 @@ pub fn agree(one: &MetaResponse, other: &MetaResponse) -> bool {
             }
         }
         (R::Gateway(GatewayAnswer::Loan(a)), R::Gateway(GatewayAnswer::Loan(b))) => a.rate == b.rate,
+        (R::Gateway(GatewayAnswer::IdentityAndLoan(who, a)), R::Gateway(GatewayAnswer::IdentityAndLoan(other, b))) => {
+            who == other && a.rate == b.rate
+        }
         // A wrong limit only costs time, since the commit checks it.
         (R::Inline(InlineAnswer::Limit(_)), R::Inline(InlineAnswer::Limit(_)))
         | (R::Heartbeat(_), R::Heartbeat(_))

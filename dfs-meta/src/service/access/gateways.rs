@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::gateway::{
-    Credential, GATEWAY_DOWN_MS, GATEWAY_HOLDER, GatewayAnswer, GatewayRequest, GatewayStatus, Identity, Proof,
+    Credential, GATEWAY_DOWN_MS, GATEWAY_HOLDER, GatewayAnswer, GatewayRequest, GatewayStatus, Identity, Loan, Proof,
 };
 use dfs_common::wire::meta::MetaResponse;
-use dfs_common::{ErrorCode, HealthCode, Result};
+use dfs_common::{ErrorCode, HealthCode, Result, UserId};
 use dfs_namespace::command::{CommandKind, HealthCommand};
 use dfs_net::BoxFuture;
 use parking_lot::MutexGuard;
@@ -42,11 +42,17 @@ pub(crate) fn answer(shared: &Arc<Shared>, request: GatewayRequest) -> BoxFuture
         if !matches!(request, GatewayRequest::Borrow(_) | GatewayRequest::Leave(_)) {
             shared.consensus.read_barrier().await?;
         }
+        let lend = |user: UserId| -> Result<Loan> {
+            let rate = shared.state.rate_of(&shared.state.enabled_user(user)?)?;
+            Ok(shared.gateways_in(term).lend(now_ms, user, rate))
+        };
         Ok(MetaResponse::Gateway(match request {
             GatewayRequest::Identify(credential) => GatewayAnswer::Identity(identify(shared, &credential)?),
-            GatewayRequest::Borrow(user) => {
-                let rate = shared.state.rate_of(&shared.state.enabled_user(user)?)?;
-                GatewayAnswer::Loan(shared.gateways_in(term).lend(now_ms, user, rate))
+            GatewayRequest::Borrow(user) => GatewayAnswer::Loan(lend(user)?),
+            GatewayRequest::IdentifyAndBorrow(credential) => {
+                let identity = identify(shared, &credential)?;
+                let loan = lend(identity.id)?;
+                GatewayAnswer::IdentityAndLoan(identity, loan)
             }
             GatewayRequest::Report(name) if name.len() > NAME_MAX_BYTES => return Err(ErrorCode::NameTooLong.into()),
             GatewayRequest::Report(name) => {
