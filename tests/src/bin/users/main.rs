@@ -2,7 +2,8 @@
 //!
 //! Every tenth user has a key, and there is a volume with one file for every hundred. Requests are
 //! due at a fixed rate, each with a random key and in a random volume. So at full size hardly any
-//! finds its user in a cache. Latency runs from the moment a request was due.
+//! finds its user in a cache. Latency runs from the moment a request was due. The load runs first
+//! on a new gateway, which has to fetch the keys of each volume, and again when it has them all.
 //!
 //! `cargo xtask long users [--users N] [--meta 1]`, as root, on an idle machine.
 #![expect(clippy::print_stdout, reason = "a tool that measures")]
@@ -126,8 +127,20 @@ impl Run {
         Ok(self.dfs.write(format!("{path}/file"), CONTENT).await?)
     }
 
-    /// Returns whether every request has succeeded, with a p99 within the target.
-    async fn load(&self, keys: &[Key], rate: u32, seconds: u32) -> Result<bool> {
+    /// Has the gateway fetch the keys of all volumes.
+    async fn visit_volumes(&self, keys: &[Key]) -> Result<()> {
+        let gateway = Gateway::new(&self.gateway);
+        let visit = async |number| {
+            let (key, path) = (&keys[random(keys.len())], format!("/volume-{number}/file"));
+            let (status, _) = gateway.call(key, ("GET", &path), &[]).await?;
+            ensure!(status == 200, "{path}: status {status}");
+            Ok(())
+        };
+        each(self.volumes, visit).await.map(drop)
+    }
+
+    /// Returns whether every request has succeeded, and the p99.
+    async fn load(&self, keys: &[Key], rate: u32, seconds: u32) -> Result<(bool, Duration)> {
         let (gateway, began) = (Arc::new(Gateway::new(&self.gateway)), Instant::now());
         let (mut calls, mut ended) = (JoinSet::new(), Vec::new());
         for number in 0..rate * seconds {
@@ -164,7 +177,7 @@ impl Run {
         println!(
             "{reached:.0} of {rate} requests a second: p50 {p50:.1?}, p99 {p99:.1?}, slowest {max:.1?}; {failed} failed"
         );
-        Ok(failed == 0 && p99 < P99_MAX)
+        Ok((failed == 0, p99))
     }
 
     /// How long the first user's key works after the command was started.
@@ -216,9 +229,14 @@ impl Run {
         each(self.volumes, async |number| self.add_volume(number).await).await?;
         self.dfs.sync().await?;
         self.report(&format!("{} volumes", self.volumes), began)?;
-        let mut is_met = true;
+        print!("a new gateway: ");
+        let (mut is_met, _) = self.load(&keys, options.rate[0], options.seconds / 4 + 1).await?;
+        let began = Instant::now();
+        self.visit_volumes(&keys).await?;
+        self.report("the gateway has read every volume", began)?;
         for &rate in &options.rate {
-            is_met &= self.load(&keys, rate, options.seconds).await?;
+            let (has_succeeded, p99) = self.load(&keys, rate, options.seconds).await?;
+            is_met &= has_succeeded && p99 < P99_MAX;
         }
         let disabled = self.disable(&keys[0]).await?;
         println!("a disabled user is refused after {disabled:.1?}");
