@@ -48,6 +48,8 @@ pub struct RaftOptions {
     pub segment_size_bytes: u64,
     /// Entries between two snapshots, at most. Most snapshots are made earlier, by size.
     pub snapshot_every: u64,
+    /// While the disk has room, fewer entries are not worth a snapshot, however small the state is.
+    pub snapshot_worth: u64,
     /// Entries kept behind a snapshot, so that a server that was away for a moment gets entries
     /// instead of a snapshot.
     pub keep_behind_snapshot: u64,
@@ -86,6 +88,7 @@ impl RaftOptions {
             committed: Arc::default(),
             segment_size_bytes: 16 << 20,
             snapshot_every: 1_000_000,
+            snapshot_worth: 50_000,
             keep_behind_snapshot: 10_000,
             snapshot_part_deadline: Duration::from_mins(1),
         }

@@ -43,7 +43,7 @@ use super::queues::{
     BarrierReply, MAX_WAITING_COMMANDS, MAX_WAITING_READERS, Proposal, confirm_reads, propose_batches,
 };
 use super::recovery::recover;
-use super::relief::relieve;
+use super::relief::{Turn, relieve};
 use super::room::RoomLeft;
 use super::spares::Spares;
 use super::standing::Candidate;
@@ -158,7 +158,8 @@ impl RaftConsensus {
             this.spawn(beat(this.raft.clone(), this.leadership.clone()));
             this.spawn(propose_batches(this.raft.clone(), proposed));
             let place = this.members.range(..this.me).count();
-            this.spawn(relieve(this.raft.clone(), Arc::clone(&options.room), place));
+            let turn = Turn::new(place, options.snapshot_worth);
+            this.spawn(relieve(this.raft.clone(), Arc::clone(&options.room), turn));
             this.spawn(confirm_reads(this.raft.clone(), asked));
             Ok(this)
         })

@@ -13,10 +13,8 @@ use crate::room::Room;
 /// Interval between checks; a snapshot takes a while.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 
-/// While the disk has room, fewer entries are not worth a snapshot, however small the state is.
-const USUAL_ENTRIES: u64 = 50_000;
-
-/// Unless they have this many bytes, as those of an import or a rotation do.
+/// A few entries are worth a snapshot if they have this many bytes, as those of an import or a
+/// rotation do.
 const USUAL_BYTES: u64 = 256 << 20;
 
 /// On a disk that is nearly full, a snapshot is made at once for this many entries, and for fewer
@@ -29,29 +27,39 @@ const AFTER_A_WHILE: Duration = Duration::from_secs(10);
 const TURN_LOOKS: usize = 3;
 
 /// Delays the snapshots of the server with this place in the group.
-struct Turn {
+pub(super) struct Turn {
     place: usize,
+    usual_entries: u64,
     due_looks: usize,
 }
 
 impl Turn {
+    pub(super) const fn new(place: usize, usual_entries: u64) -> Self {
+        Self {
+            place,
+            usual_entries,
+            due_looks: 0,
+        }
+    }
+
     /// Call this at each check.
     fn has_come(&mut self, entries: u64, room: &Room) -> bool {
-        self.due_looks = if is_due(entries, room) { self.due_looks + 1 } else { 0 };
+        let is_due = is_due(entries, self.usual_entries, room);
+        self.due_looks = if is_due { self.due_looks + 1 } else { 0 };
         self.due_looks > self.place * TURN_LOOKS
     }
 }
 
 /// Whether a snapshot is due on a disk with room, this many entries after the last one.
-fn is_due(entries: u64, room: &Room) -> bool {
+fn is_due(entries: u64, usual_entries: u64, room: &Room) -> bool {
     let logged_bytes = room.logged_bytes();
-    (entries >= USUAL_ENTRIES || (entries > 0 && logged_bytes >= USUAL_BYTES)) && room.has_log_outgrown_snapshot()
+    (entries >= usual_entries || (entries > 0 && logged_bytes >= USUAL_BYTES)) && room.has_log_outgrown_snapshot()
 }
 
 /// Makes snapshots when they are due. While the disk is nearly full, makes them early and keeps no
 /// log entries behind them. A server that falls behind meanwhile gets the snapshot.
-pub(super) async fn relieve(raft: Raft, room: Arc<Room>, place: usize) {
-    let (mut made, mut turn) = (Instant::now(), Turn { place, due_looks: 0 });
+pub(super) async fn relieve(raft: Raft, room: Arc<Room>, mut turn: Turn) {
+    let mut made = Instant::now();
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         let (applied, snapshot, purged) = {
@@ -84,10 +92,16 @@ pub(super) async fn relieve(raft: Raft, room: Arc<Room>, place: usize) {
 mod tests {
     use super::*;
 
+    const USUAL_ENTRIES: u64 = 50_000;
+
+    fn is_due(entries: u64, room: &Room) -> bool {
+        super::is_due(entries, USUAL_ENTRIES, room)
+    }
+
     #[test]
     fn servers_take_turns_at_each_snapshot() {
         let room = Room::open(std::path::Path::new("/nowhere"));
-        let mut turns = [0, 1, 2].map(|place| Turn { place, due_looks: 0 });
+        let mut turns = [0, 1, 2].map(|place| Turn::new(place, USUAL_ENTRIES));
         for _ in 0..2 {
             let waits = turns
                 .each_mut()

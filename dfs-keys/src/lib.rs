@@ -20,6 +20,7 @@ pub mod backup;
 mod ended;
 mod error;
 mod fetches;
+mod fill;
 mod guests;
 mod join_tokens;
 mod joins;

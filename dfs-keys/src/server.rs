@@ -31,7 +31,7 @@ use crate::report;
 use crate::reporter::Reporter;
 use crate::service::KeyService;
 use crate::wrapper::Wrapper;
-use crate::{ended, lost, retire, upkeep};
+use crate::{ended, fill, lost, retire, upkeep};
 
 /// Covers everything in the data directory. To change that, append an upgrade
 /// (docs/internals/compatibility.md).
@@ -43,7 +43,9 @@ const FORMAT: Format<'_> = Format {
 
 /// The log is short, since keys change rarely.
 const SEGMENT_BYTES: u64 = 2 << 20;
-const SNAPSHOT_EVERY: u64 = 200;
+
+/// A Raft snapshot has every volume, so a large vault waits until the log is as large.
+const SNAPSHOT_WORTH: u64 = 200;
 
 /// How often the server measures its disk, and checks whether consensus has stopped.
 const WATCH_EVERY: Duration = Duration::from_secs(1);
@@ -196,7 +198,7 @@ async fn start_engine(
         let (ids, room) = (members.keys().copied().collect(), Arc::clone(&reporter.room));
         let mut options = RaftOptions::new(cluster, me, ids, directory.to_owned(), Arc::new(HashSeal), room);
         options.segment_size_bytes = SEGMENT_BYTES;
-        (options.snapshot_every, options.keep_behind_snapshot) = (SNAPSHOT_EVERY, SNAPSHOT_EVERY);
+        (options.snapshot_worth, options.keep_behind_snapshot) = (SNAPSHOT_WORTH, SNAPSHOT_WORTH);
         options.service_report = Arc::clone(&reporter.service_report);
         options.committed = Arc::clone(&reporter.committed);
         let heard = endpoint.clone();
@@ -250,5 +252,6 @@ fn start_upkeep(service: &Arc<KeyService>, stop: &CancellationToken) {
     start_task("backup", service, stop, backup::run);
     start_task("lost", service, stop, lost::run);
     start_task("ended", service, stop, ended::run);
+    start_task("fill", service, stop, fill::run);
     start_task("retire", service, stop, retire::run);
 }

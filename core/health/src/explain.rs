@@ -619,9 +619,9 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
         Health::Ok,
         "A table of the cluster is over 80 % full",
         [
-            "The cluster has many snapshots, schedules, bases of clones, backups, feeds, roles and groups, revoked names, rate limits or volumes that record opens. Or schedules keep so many snapshots that the table will be nearly full.",
-            "At the limit, new ones are refused. Clones become copies, and schedules make no more snapshots.",
-            "Remove those that are not needed, and let schedules keep fewer. Give rate limits to roles, and disable users instead of revoking their certificates. `docs/reference/limits.md` has all limits.",
+            "The cluster has many snapshots, schedules, bases of clones, backups, feeds, roles and groups, revoked names, rate limits, trusted hosts, versions of keys, or volumes that record opens. Or schedules keep so many snapshots that the table will be nearly full.",
+            "At the limit, new ones are refused. Clones become copies, schedules make no more snapshots, and key backups fail.",
+            "Remove those that are not needed, and let schedules keep fewer. `dfs keys rotate` leaves a volume one version. Give rate limits to roles, and disable users instead of revoking their certificates. `docs/reference/limits.md` has all limits.",
         ],
     ),
 ];

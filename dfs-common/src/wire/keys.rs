@@ -349,6 +349,17 @@ pub enum KeyServerRequest {
     ForgetVolumes(Vec<VolumeId>),
     /// The number of the person with this name.
     Person(PrincipalName),
+    Fill(VaultFill),
+}
+
+/// How near the key servers are to their limits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VaultFill {
+    /// An estimate.
+    pub backup_bytes: u64,
+    pub backup_max_bytes: u64,
+    /// Trusted hosts that were ever invited.
+    pub hosts: u32,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -21,8 +21,15 @@ pub struct NearLimit {
     pub limit: usize,
 }
 
+impl NearLimit {
+    /// The tables of which four fifths are used. Each is given as `(what, used, limit)`.
+    pub fn among(tables: impl IntoIterator<Item = (&'static str, usize, usize)>) -> Vec<Self> {
+        let near = tables.into_iter().filter(|(_, used, limit)| 5 * used >= 4 * limit);
+        near.map(|(what, used, limit)| Self { what, used, limit }).collect()
+    }
+}
+
 impl<S: Store> State<S> {
-    /// The tables of which four fifths are used.
     pub fn near_limits(&self) -> Result<Vec<NearLimit>, StoreError> {
         let (catalog, roster) = (self.catalog(), self.roster()?);
         let feeds = self.feeds(dfs_common::Timestamp::from_nanos(0))?.feeds;
@@ -49,9 +56,6 @@ impl<S: Store> State<S> {
             ("revoked names", self.revoked()?.len(), REVOKED_MAX),
             ("rate limits", self.rate_limits()?.0.len(), OVERRIDES_MAX),
         ];
-        let near = all.into_iter().filter(|(_, used, limit)| 5 * used >= 4 * limit);
-        Ok(near
-            .map(|(what, used, limit)| NearLimit { what, used, limit })
-            .collect())
+        Ok(NearLimit::among(all))
     }
 }

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use dfs_common::access::FIRST_USER;
 use dfs_common::config::ClusterConfig;
-use dfs_common::wire::keys::{CheckIn, KEY_REPORT_MS, KeyReport};
+use dfs_common::wire::keys::{CheckIn, KEY_REPORT_MS, KeyReport, VaultFill};
 use dfs_common::wire::members::Addresses;
 use dfs_common::{CertificateIssue, MetaId, NodeName, Role};
+use dfs_namespace::state::NearLimit;
 
 use crate::service::clock::Moment;
 
@@ -20,6 +22,7 @@ pub(crate) struct KeyReports {
     /// Those in the configuration, and all that a key server has named.
     servers: Addresses,
     term: Option<Term>,
+    fill: Option<VaultFill>,
 }
 
 /// What this server has heard since it began to lead.
@@ -53,8 +56,23 @@ impl KeyReports {
     pub(crate) fn new(config: &ClusterConfig) -> Self {
         Self {
             servers: config.key_addresses().collect(),
-            term: None,
+            ..Self::default()
         }
+    }
+
+    pub(crate) const fn note_fill(&mut self, fill: VaultFill) {
+        self.fill = Some(fill);
+    }
+
+    pub(crate) fn near_limits(&self) -> Vec<NearLimit> {
+        let of = |fill: VaultFill| {
+            let [used, most] = [fill.backup_bytes, fill.backup_max_bytes].map(|bytes| (bytes >> 20) as usize);
+            NearLimit::among([
+                ("MiB of keys in a key backup", used, most),
+                ("trusted hosts", fill.hosts as usize, FIRST_USER as usize - 1),
+            ])
+        };
+        self.fill.map(of).unwrap_or_default()
     }
 
     fn term(&mut self, number: u64, now: Moment) -> &mut Term {

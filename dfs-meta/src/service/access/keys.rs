@@ -77,6 +77,10 @@ pub(crate) fn answer(
             KeyServerRequest::EndedVolumes => return ended(shared).await,
             KeyServerRequest::ForgetVolumes(volumes) => forget(shared, volumes)?,
             KeyServerRequest::Person(name) => return person(shared, name).await,
+            KeyServerRequest::Fill(fill) => {
+                shared.key_reports.lock().note_fill(fill);
+                return Ok(KeyServerAnswer::Done);
+            }
             KeyServerRequest::Issue(name) => {
                 shared.consensus.read_barrier().await?;
                 return shared.state.issue_of(name).map(KeyServerAnswer::Issue);

@@ -353,11 +353,19 @@ fn without_field(shared: &Shared) -> Result<Vec<Problem>> {
         subject: String::new(),
         detail: "the metadata is frozen for a conversion, so nothing can be changed".to_owned(),
     }));
-    all.extend(shared.state.near_limits()?.into_iter().map(|it| Problem {
-        code: HealthCode::LimitNear,
-        subject: it.what.to_owned(),
-        detail: format!("the cluster has {} of at most {} {}", it.used, it.limit, it.what),
-    }));
+    let of_keys = shared.key_reports.lock().near_limits();
+    all.extend(
+        shared
+            .state
+            .near_limits()?
+            .into_iter()
+            .chain(of_keys)
+            .map(|it| Problem {
+                code: HealthCode::LimitNear,
+                subject: it.what.to_owned(),
+                detail: format!("the cluster has {} of at most {} {}", it.used, it.limit, it.what),
+            }),
+    );
     all.retain(|it| super::losses::check_known(shared, it.code).is_ok());
     Ok(all)
 }
