@@ -64,7 +64,7 @@ impl<C> Driver<C> {
         }
         shell.chains_configured();
         for (&id, config) in &table.chains {
-            if self.has_left(config) && !self.store.list(id, None, 1).is_empty() {
+            if self.has_left(config) && self.store.may_have_chunks(id) {
                 shell.start_forgetting(id);
             }
         }
@@ -92,8 +92,14 @@ impl<C> Driver<C> {
     /// step no table can make the node a member again. Only a table that lists this start of the
     /// process counts: an older one may be from before the node joined.
     pub fn forget(&self, shell: &impl Shell, id: ChainId) {
-        let mut forgotten = 0;
+        let (mut forgotten, mut after) = (0, None);
         loop {
+            let chunks = self.store.list(id, after, FORGET_STEP);
+            // The node may have been a member again meanwhile, so the last list is from the start.
+            if chunks.is_empty() && after.take().is_some() {
+                continue;
+            }
+            after = chunks.last().map(|&(chunk, _)| chunk);
             let _in_order = self.configuring.lock();
             let table = self.routing();
             let knows_us = table
@@ -105,7 +111,6 @@ impl<C> Driver<C> {
                 .chain(id)
                 .filter(|config| config.head().is_some())
                 .is_some_and(|config| self.has_left(config));
-            let chunks = self.store.list(id, None, FORGET_STEP);
             if !knows_us || !left || chunks.is_empty() || shell.is_stopping() {
                 break;
             }

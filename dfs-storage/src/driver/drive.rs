@@ -71,6 +71,11 @@ impl<C> Driver<C> {
         while let Some(input) = inputs.pop_front() {
             let drops_messages = planted::is(Bug::ConfigurationSendsNothing) && matches!(input, Input::Configure(_));
             let (answers, work) = chain.step(input, now, &view);
+            // The member may have decided on a wrong answer of the index.
+            if self.store.check_index().is_err() {
+                self.current_fault(shell);
+                return;
+            }
             for (caller, answer) in answers {
                 shell.answer(caller, answer);
             }

@@ -18,7 +18,7 @@ pub(crate) async fn run(node: Arc<Node>, data: PathBuf) {
     while node.is_running_after(MEASURE_EVERY).await {
         let (store, data) = (node.store.clone(), data.clone());
         let measured = dfs_tasks::spawn_blocking(move || {
-            let capacity = capacity_bytes(&data, store.file_bytes())?;
+            let capacity = capacity_bytes(&data, store.file_bytes() + store.shard_bytes())?;
             store.set_capacity(capacity);
             Ok::<_, Error>(())
         });

@@ -16,6 +16,7 @@ use dfs_replica::{EPOCH_WAIT_MS, Input, session_expired, target};
 
 use super::blocking::{blocking, moved};
 use super::node::{Chain, Node};
+use super::prefetch::prefetch;
 use super::request_error::RequestError;
 use super::syncer::let_disk_catch_up;
 use super::{proof, recheck, scrubber, snapshots};
@@ -230,7 +231,11 @@ pub(crate) async fn handle(
         node.capabilities.set_volume(user, &mut request);
     }
     let session = session_of(&request);
+    let is_about_process = matches!(request, StorageRequest::NodeStatus | StorageRequest::Observe(_));
     let answer = answer(node, peer, request, payload, deadline).await;
+    if !is_about_process {
+        node.store.check_index()?;
+    }
     // The replica core checked the session when it took the request. The check is repeated, as it
     // is for the lease: the session may have been evicted meanwhile, others may already rely on
     // that, and they must not see its requests acknowledged afterwards.
@@ -269,6 +274,7 @@ async fn answer(
     }
     if let Some(read) = Read::of(&request) {
         check_read(read.ask.blocks)?;
+        prefetch(&node.store, &request);
         let only_digest = matches!(request, StorageRequest::Read { only_digest: true, .. });
         node.ask_member(&at, deadline, |waiter| Input::of(request, from, waiter, payload))
             .await?;
@@ -292,6 +298,7 @@ async fn answer(
         StorageRequest::InstallChunk { .. } => let_disk_catch_up(&node.store, deadline).await,
         _ => {}
     }
+    prefetch(&node.store, &request);
     let input = |waiter| Input::of(request, from, waiter, payload);
     let answer = node.ask_member(&at, deadline, input).await?;
     Ok((response(answer)?, Bytes::new()))

@@ -31,6 +31,7 @@ mod node;
 mod notary;
 mod opening;
 mod options;
+mod prefetch;
 mod probes;
 mod proof;
 mod quic;

@@ -168,6 +168,7 @@ impl Node {
         payload: Bytes,
         within: Duration,
     ) -> Result<StorageResponse> {
+        self.store.check_index()?;
         let (table, payload) = (self.routing(), [payload]);
         let answer = self
             .network

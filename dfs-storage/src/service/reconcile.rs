@@ -189,6 +189,7 @@ impl Pass<'_> {
     }
 
     async fn meta(self, request: MetaRequest) -> Result<MetaResponse> {
+        self.node.store.check_index()?;
         match self.node.network.meta(&request, DEADLINE).await? {
             MetaResponse::Failed(error) => Err(error),
             response => Ok(response),

@@ -9,11 +9,16 @@ use super::checkpoint::{self, CHECKPOINT_FILE, Checkpoint, SegmentEntry, framed,
 use super::error::StoreError;
 use super::format::{Lsn, Sequence};
 use super::log::{Log, State};
+use super::shards::Manifest;
 use super::types::StoreFormat;
 
 /// Between two checkpoints the log grows by at least this many times the size of one. So they add a
 /// twelfth to what is written, and a start after a crash reads at most 13 times their size.
 const LOG_PER_CHECKPOINT: u64 = 12;
+
+/// A checkpoint is also due when the shards that wait for it to be removed take this many times the
+/// usual size of one. That fits into what a node leaves free on its disk.
+const OBSOLETE_SHARDS_MAX: u64 = 48;
 
 /// The point of the log at which a checkpoint begins.
 #[derive(Clone, Copy)]
@@ -30,7 +35,9 @@ impl Log {
 
     pub(super) fn is_checkpoint_due(&self, state: &State) -> bool {
         let interval = (LOG_PER_CHECKPOINT * state.checkpoint_bytes).max(self.checkpoint_interval_bytes);
-        state.since_checkpoint_bytes >= interval || self.changed_slots.lock().count() > self.headers_read_max as usize
+        state.since_checkpoint_bytes >= interval
+            || self.changed_slots.lock().count() > self.headers_read_max as usize
+            || self.shard_files.lock().obsolete_bytes() > OBSOLETE_SHARDS_MAX * self.shard_bytes
     }
 
     /// From now on the store writes what only this release reads.
@@ -45,7 +52,7 @@ impl Log {
     /// Whether the checkpoint on disk is usable. A missing one counts as sound.
     pub(super) fn checkpoint_is_sound(&self) -> Result<bool, StoreError> {
         let _one = self.maintenance.lock();
-        match checkpoint::read(self.disk(), &mut |_, _, _| ()) {
+        match checkpoint::read(self.disk(), &mut |_, _| ()) {
             Ok(found) => Ok(found.is_some()),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(true),
             Err(error) => Err(StoreError::io("reading the checkpoint", error)),
@@ -59,7 +66,7 @@ impl Log {
     }
 
     /// Writes a checkpoint. Returns `false` if the disk has no room for it now. The caller has
-    /// locked `maintenance`, so no segment is freed meanwhile.
+    /// locked `maintenance`, so no segment is freed and no shard replaced meanwhile.
     pub(super) fn write_checkpoint(&self) -> Result<bool, StoreError> {
         let (beginning, appended, format) = {
             let state = self.lock();
@@ -71,12 +78,17 @@ impl Log {
             (beginning, state.since_checkpoint_bytes, state.format)
         };
         let written = match format {
-            StoreFormat::Previous => self.write_plain(beginning)?,
-            StoreFormat::Current => self.write_framed(beginning)?,
+            StoreFormat::Previous if self.index.read().chunks.shards.all.is_empty() => self.write_plain(beginning)?,
+            StoreFormat::Previous | StoreFormat::Current => self.write_framed(beginning)?,
         };
         let ended = written.and_then(|bytes| self.changed_slots.lock().end_checkpoint(self.disk()).map(|()| bytes));
         match ended {
             Ok(bytes) => {
+                let obsolete = std::mem::take(&mut self.shard_files.lock().obsolete);
+                // The next start removes any that stays.
+                for shard in obsolete {
+                    let _ = self.disk().remove(&shard.name());
+                }
                 let mut state = self.lock();
                 state.checkpointed = beginning.published;
                 state.checkpoint_bytes = bytes as u64;
@@ -149,6 +161,10 @@ impl Log {
             header,
             segments: segments.collect(),
             number: 0,
+            manifest: Manifest {
+                shards: index.chunks.shards.all.iter().map(|it| it.id).collect(),
+                tally: index.on_disk.clone(),
+            },
             free: None,
         })
     }

@@ -168,8 +168,8 @@ impl Pin {
 const REMOVED: u16 = 1;
 const HAS_PINS: u16 = 2;
 
-/// Health of a chunk, as recovery found it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+/// Health of a chunk, as recovery found it. The worst comes last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub(super) enum Health {
     #[default]
     Sound,
@@ -313,6 +313,12 @@ impl Entry {
     /// Log bytes that its blocks take.
     pub(super) fn size_bytes(&self) -> u64 {
         self.all_extents().map(Extent::cost_bytes).sum()
+    }
+
+    /// The log bytes that it keeps alive, each with its segment.
+    pub(super) fn costs(&self) -> impl Iterator<Item = (Sequence, u64)> {
+        let extents = self.all_extents().map(|it| (it.sequence, it.cost_bytes()));
+        extents.chain([(self.base, self.base_bytes.into())])
     }
 
     /// Encodes this entry as the meta of a `State` record, and sets `base_bytes` to that record's

@@ -1,21 +1,29 @@
-//! The index: maps each block of each chunk to its place in a segment. Pure data; its callers do
-//! the I/O.
+//! The index: maps each block of each chunk to its place in a segment, and counts the live bytes of
+//! each segment.
 //!
-//! The index is a function of the log: records are published to it strictly in log order, at run
-//! time and in recovery alike, so that a checkpoint and a replay agree.
+//! The index is a function of the log: the records of a chunk are published to it strictly in log
+//! order, at run time and in recovery alike, so that a checkpoint and a replay agree.
+//!
+//! A start reads no entries of shards. So it counts both the rows in memory and the entries that
+//! they replace, and such places are *unsettled*: the counts are too high until the entry is read.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::ops::{Bound, Range};
+use std::io;
 use std::sync::Arc;
 
-use dfs_common::wire::storage::{Origin, PinMark};
+use dfs_common::wire::storage::Origin;
 use dfs_common::{ChainId, ChunkId, ChunkVersion};
 use dfs_disk::DiskFile;
 
-use super::entry::{Entry, Extent, Head, Health, replace};
+use super::change::{BlockChange, EntryChange, LoggedMutation};
+use super::entry::{Entry, Extent, Head, Health};
 use super::format::{Lsn, RECORD_HEADER_BYTES, Sequence};
-use super::table::{StoredEntry, Table};
+use super::layers::{Layers, is_worth_a_patch};
+use super::patch::Patch;
+use super::places::{Place, Places};
+use super::rows::{Row, StoredEntry};
+use super::shards::{Entries, MarkedChunks, Marks, Shards, Tally};
 
 /// A segment in use.
 pub(super) struct SegmentFile {
@@ -57,10 +65,7 @@ pub(super) struct SegmentEnd {
 /// What a record does to the index.
 #[derive(Clone, Debug)]
 pub(super) enum IndexChange {
-    Write(Extent),
-    /// These blocks become holes.
-    Punch(Range<u32>),
-    Remove,
+    Mutate(BlockChange),
     State(Entry),
     Drop,
     /// Nothing yet: a later `State` refers to these blocks.
@@ -79,59 +84,19 @@ pub(super) struct Publication {
     pub(super) effect: IndexChange,
 }
 
-/// What a mutation has done to its entry.
-struct EntryChange {
-    taken: Vec<Extent>,
-    put: Vec<Extent>,
-    /// The part of `taken` that a pin keeps.
-    kept: Vec<Extent>,
-    was_removed: bool,
-    is_removed: bool,
-    is_gone: bool,
-}
-
-impl Entry {
-    fn mutate(&mut self, (lsn, origin, version): (Lsn, Origin, ChunkVersion), effect: &IndexChange) -> EntryChange {
-        let was_removed = self.removed;
-        self.lsn = lsn;
-        self.advance(origin, version);
-        if !matches!(effect, IndexChange::Write(_)) {
-            self.trimmed = version;
-        }
-        let (blocks, new) = match effect {
-            IndexChange::Write(extent) => (extent.first.0..extent.end(), Some(*extent)),
-            IndexChange::Punch(blocks) => (blocks.clone(), None),
-            _ => (0..u32::MAX, None),
-        };
-        let generation = origin.generation;
-        let kept = self.preserve(PinMark { generation, version }, blocks.clone());
-        let (taken, put) = replace(&mut self.extents, blocks, new);
-        self.removed = matches!(effect, IndexChange::Remove) || (self.removed && new.is_none());
-        // Damage may concern what snapshots show.
-        if matches!(effect, IndexChange::Remove) && self.pins.is_empty() {
-            self.health = Health::Sound;
-        }
-        EntryChange {
-            taken,
-            put,
-            kept,
-            was_removed,
-            is_removed: self.removed,
-            is_gone: self.is_gone(),
-        }
-    }
-}
-
 #[derive(Default)]
 pub(super) struct Index {
-    chunks: Table,
+    pub(super) chunks: Layers,
     pub(super) segments: BTreeMap<Sequence, Segment>,
+    /// Of all entries in shards, also those that rows replace.
+    pub(super) on_disk: Tally,
+    pub(super) unsettled: BTreeSet<Place>,
     live_bytes: u64,
     live_chunks: u64,
-    /// Chunks of `chunks` that are tombstones of removed files.
-    gone: BTreeSet<(ChainId, ChunkId)>,
-    /// Those that keep blocks for snapshots.
-    pinned: BTreeSet<(ChainId, ChunkId)>,
+    /// Tombstones of removed files. This set and the next may be wrong about unsettled places.
+    pub(super) gone: BTreeSet<Place>,
+    /// Chunks that keep blocks for snapshots.
+    pub(super) pinned: BTreeSet<Place>,
 }
 
 impl Index {
@@ -139,46 +104,35 @@ impl Index {
         Some(self.chunks.find(chunk)?.0)
     }
 
-    pub(super) fn stored(&self, chunk: ChunkId) -> Option<&StoredEntry> {
+    pub(super) fn stored(&self, chunk: ChunkId) -> Option<Cow<'_, StoredEntry>> {
         Some(self.chunks.find(chunk)?.1)
     }
 
     pub(super) fn get(&self, chunk: ChunkId) -> Option<Cow<'_, Entry>> {
-        self.stored(chunk).map(StoredEntry::entry)
+        Some(match self.stored(chunk)? {
+            Cow::Borrowed(stored) => stored.entry(),
+            Cow::Owned(stored) => Cow::Owned(stored.into_entry()),
+        })
     }
 
     /// Cheaper than [`Self::get`].
     pub(super) fn head(&self, chunk: ChunkId) -> Option<Head> {
-        self.stored(chunk).map(StoredEntry::head)
+        Some(self.stored(chunk)?.head())
     }
 
-    /// The chunks that have lost a mutation.
+    /// The chunks in memory that have lost a mutation.
     pub(super) fn incomplete(&self) -> impl Iterator<Item = ChunkId> {
-        let all = self.after(None);
-        all.filter_map(|(_, chunk, stored)| (stored.head().health == Health::Incomplete).then_some(chunk))
+        let all = self.chunks.table.entries(Places::ALL);
+        all.filter_map(|((_, chunk), stored)| (stored.head().health == Health::Incomplete).then_some(chunk))
     }
 
-    pub(super) fn edit_health(&mut self, chunk: ChunkId, change: impl FnOnce(&mut Health)) {
-        if let Some(chain) = self.chain_of(chunk) {
-            self.chunks.edit(chain, chunk, |entry| change(&mut entry.health));
-        }
-    }
-
-    pub(super) fn gone(&self, chain: ChainId) -> impl Iterator<Item = (ChunkId, ChunkVersion)> {
-        let of_chain = self.gone.range((chain, ChunkId::default())..);
-        of_chain
-            .take_while(move |(of, _)| *of == chain)
-            .filter_map(|key| Some((key.1, self.head(key.1)?.version)))
-    }
-
-    pub(super) fn pinned_after(
-        &self,
-        after: Option<(ChainId, ChunkId)>,
-    ) -> impl Iterator<Item = (ChainId, ChunkId, Cow<'_, Entry>)> {
-        let keys = self
-            .pinned
-            .range((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
-        keys.filter_map(|key| Some((key.0, key.1, self.get(key.1)?)))
+    /// Makes a chunk's health at least this bad. Its entry is in memory afterwards.
+    pub(super) fn worsen(&mut self, chunk: ChunkId, health: Health) {
+        let Some(chain) = self.chain_of(chunk) else { return };
+        self.settle((chain, chunk));
+        let mut entry = self.get(chunk).unwrap_or_default().into_owned();
+        entry.health = entry.health.max(health);
+        self.chunks.put((chain, chunk), &entry);
     }
 
     pub(super) const fn live_bytes(&self) -> u64 {
@@ -189,41 +143,10 @@ impl Index {
         self.live_chunks
     }
 
-    pub(super) fn len(&self) -> usize {
-        self.chunks.len()
-    }
-
-    /// Chunks after `after`, in order of chain and id.
-    pub(super) fn after(
-        &self,
-        after: Option<(ChainId, ChunkId)>,
-    ) -> impl Iterator<Item = (ChainId, ChunkId, &StoredEntry)> {
-        self.chunks.from(after.map_or(Bound::Unbounded, Bound::Excluded))
-    }
-
-    /// Chunks of one chain after `after`.
-    pub(super) fn chain_after(
-        &self,
-        chain: ChainId,
-        after: Option<ChunkId>,
-    ) -> impl Iterator<Item = (ChunkId, &StoredEntry)> {
-        self.chain_from(chain, after.map_or(Bound::Unbounded, Bound::Excluded))
-    }
-
-    /// Chunks of one chain from this bound on.
-    pub(super) fn chain_from(
-        &self,
-        chain: ChainId,
-        from: Bound<ChunkId>,
-    ) -> impl Iterator<Item = (ChunkId, &StoredEntry)> {
-        let from = match from {
-            Bound::Unbounded => Bound::Included((chain, ChunkId::default())),
-            bound => bound.map(|chunk| (chain, chunk)),
-        };
-        self.chunks
-            .from(from)
-            .take_while(move |(of, ..)| *of == chain)
-            .map(|(_, chunk, stored)| (chunk, stored))
+    /// Chunks and tombstones, of which those at unsettled places may count twice.
+    pub(super) fn len(&self) -> u64 {
+        let on_disk = self.chunks.shards.all.iter().map(|it| u64::from(it.entries));
+        self.chunks.table.entries(Places::ALL).count() as u64 + on_disk.sum::<u64>()
     }
 
     fn account<'a>(&mut self, taken: impl IntoIterator<Item = &'a Extent>, put: impl IntoIterator<Item = &'a Extent>) {
@@ -251,47 +174,144 @@ impl Index {
         }
     }
 
-    /// Recomputes all counts of live data. Call it after a recovery, when all segments are known.
-    /// Returns the chunks that have blocks in a missing segment.
-    pub(super) fn recount(&mut self) -> Vec<ChunkId> {
+    fn uncount(&mut self, entry: &Entry) {
+        self.live_chunks = self.live_chunks.saturating_sub((!entry.removed).into());
+        entry
+            .costs()
+            .for_each(|(sequence, bytes)| self.remove_live(sequence, bytes));
+    }
+
+    fn count_change(&mut self, change: &EntryChange) {
+        let chunks = self.live_chunks + u64::from(!change.is_removed);
+        self.live_chunks = chunks.saturating_sub((!change.was_removed).into());
+        self.account(&change.taken, change.put.iter().chain(&change.kept));
+    }
+
+    fn mark(&mut self, place: Place, marks: Marks) {
+        for (set, is_in) in [(&mut self.gone, marks.is_gone), (&mut self.pinned, marks.has_kept)] {
+            if is_in {
+                set.insert(place);
+            } else {
+                set.remove(&place);
+            }
+        }
+    }
+
+    /// Puts the shards below the rows, and computes all counts. Call it after a replay, when all
+    /// segments are known. Returns the chunks in memory that lack a segment or a record.
+    pub(super) fn recount(&mut self, shards: Arc<Shards>, marked: &MarkedChunks) -> Vec<ChunkId> {
         // There is a lookup for every extent, and this is quicker than the tree.
         let mut live: HashMap<Sequence, u64> = self.segments.keys().map(|&sequence| (sequence, 0)).collect();
-        let mut lost = Vec::new();
-        (self.live_bytes, self.live_chunks) = (0, 0);
-        for (_, chunk, stored) in self.chunks.from(Bound::Unbounded) {
-            let entry = stored.entry();
-            let mut count = |sequence, bytes| {
-                self.live_bytes += bytes;
-                live.get_mut(&sequence).map(|live| *live += bytes)
+        let (mut lost, mut marks, mut unsettled, mut total) = (Vec::new(), Vec::new(), Vec::new(), 0_u64);
+        let mut count = |sequence, bytes| {
+            total = total.saturating_add(bytes);
+            live.get_mut(&sequence)
+                .map(|live| *live = live.saturating_add(bytes))
+                .is_none()
+        };
+        for (&sequence, bytes) in &self.on_disk.bytes {
+            count(sequence, bytes.unsigned_abs());
+        }
+        self.live_chunks = self.on_disk.chunks.unsigned_abs();
+        for (place, row) in self.chunks.table.rows(Places::ALL) {
+            let mut count_missing = |it: &&Extent| count(it.sequence, it.cost_bytes());
+            let is_lost = match row {
+                Row::Entry(stored) => {
+                    let entry = stored.entry();
+                    let missing = entry.all_extents().filter(&mut count_missing).count();
+                    count(entry.base, entry.base_bytes.into());
+                    self.live_chunks += u64::from(!entry.removed);
+                    marks.extend(Some((place, Marks::of(&entry))).filter(|it| it.1 != Marks::default()));
+                    missing > 0
+                }
+                Row::Patch(bytes) => {
+                    let patch = Patch::of(bytes);
+                    // A write that a later one has replaced may be in a segment that is gone.
+                    patch.written().for_each(|it| _ = count_missing(&it));
+                    patch.health == Health::Incomplete
+                }
+                Row::Dropped => false,
             };
-            count(entry.base, u64::from(entry.base_bytes));
-            let missing = entry
-                .all_extents()
-                .filter(|it| count(it.sequence, it.cost_bytes()).is_none());
-            if missing.count() > 0 {
-                lost.push(chunk);
-            }
-            self.live_chunks += u64::from(!entry.removed);
+            lost.extend(is_lost.then_some(place.1));
+            unsettled.extend(shards.may_have(place).then_some(place));
         }
         for (sequence, segment) in &mut self.segments {
             segment.live_bytes = live[sequence];
         }
+        (self.live_bytes, self.unsettled, self.chunks.shards) = (total, BTreeSet::from_iter(unsettled), shards);
+        let counts = |it: &&(Place, Marks)| matches!(self.chunks.table.get(it.0), None | Some(Row::Patch(_)));
+        marks.extend(marked.iter().filter(counts));
+        (self.gone, self.pinned) = Default::default();
+        for (place, marks) in marks {
+            self.mark(place, marks);
+            if marks.is_incomplete {
+                self.worsen(place.1, Health::Sound);
+            }
+        }
         lost
     }
 
-    /// Inserts a chunk from a checkpoint or a `State` record.
-    pub(super) fn restore(&mut self, chain: ChainId, chunk: ChunkId, entry: &Entry) {
-        self.live_chunks += u64::from(!entry.removed);
-        if entry.is_gone() {
-            self.gone.insert((chain, chunk));
+    /// Settles one place. A lost record condemns the store, because others may be lost with it.
+    pub(super) fn settle(&mut self, place: Place) {
+        if self.unsettled.contains(&place) {
+            let base = self.chunks.shards.get(place).map(|it| (place, it));
+            self.settle_all(Places::only(place), &Vec::from_iter(base));
         }
-        if entry.has_kept() {
-            self.pinned.insert((chain, chunk));
-        }
-        self.chunks.insert(chain, chunk, entry);
     }
 
-    /// Applies one record. Records have to come in log order.
+    /// The same for all of these places, given what the shards have there.
+    pub(super) fn settle_all(&mut self, places: Places, on_disk: &Entries) {
+        if let Some(chunk) = self.settle_and_find_losses(places, on_disk).pop() {
+            let error = io::Error::other("one of its records is lost");
+            self.chunks.shards.fail(&format!("checking chunk {chunk}"), error);
+        }
+    }
+
+    fn settle_and_find_losses(&mut self, places: Places, on_disk: &Entries) -> Vec<ChunkId> {
+        let mut lost = Vec::new();
+        while let Some(&place) = self.unsettled.range(places).next() {
+            self.unsettled.remove(&place);
+            let at = on_disk.binary_search_by_key(&place, |it| it.0).ok();
+            let base = at.map(|at| on_disk[at].1.entry().into_owned());
+            let Some(patch) = self.chunks.patch(place) else {
+                base.inspect(|base| self.uncount(base));
+                continue;
+            };
+            let was_incomplete = base.as_ref().is_some_and(|it| it.health == Health::Incomplete);
+            self.live_chunks += u64::from(base.is_none());
+            let entry = patch.apply(base, |change| self.count_change(&change));
+            self.account(patch.written(), []);
+            self.mark(place, Marks::of(&entry));
+            if entry.health != Health::Sound || !is_worth_a_patch(&patch.pack(), &entry) {
+                self.chunks.put(place, &entry);
+            }
+            lost.extend((entry.health == Health::Incomplete && !was_incomplete).then_some(place.1));
+        }
+        lost
+    }
+
+    /// Reads all shards and settles everything, for a start that has found damage. Returns the
+    /// chunks that lack a segment or a record.
+    pub(super) fn check_shards(&mut self) -> Vec<ChunkId> {
+        let (shards, mut rest, mut lost) = (Arc::clone(&self.chunks.shards), Places::ALL, Vec::new());
+        while let Some(page) = shards.first_page(rest)
+            && let Some(entries) = shards.checked(&page, page.read())
+        {
+            lost.extend(self.settle_and_find_losses(page.places, &entries));
+            let is_missing = |it: &Extent| !self.segments.contains_key(&it.sequence);
+            let all = self.chunks.join(page.places, entries);
+            lost.extend(all.filter_map(|(place, it)| it.entry().all_extents().any(is_missing).then_some(place.1)));
+            rest = rest.after(Some(page.places.to));
+        }
+        lost
+    }
+
+    /// Inserts a row of a checkpoint. [`Self::recount`] has to follow.
+    pub(super) fn restore(&mut self, place: Place, row: Row) {
+        self.chunks.table.set(place, Some(row));
+    }
+
+    /// Applies one record. The records of a chunk have to come in log order.
     pub(super) fn publish(&mut self, publication: Publication) {
         let Publication {
             chain,
@@ -307,54 +327,71 @@ impl Index {
             IndexChange::Drop => self.forget(chunk),
             IndexChange::State(mut entry) => {
                 self.forget(chunk);
-                entry.version = version;
-                entry.lsn = lsn;
-                entry.base = sequence;
-                self.account([], entry.all_extents());
-                self.add_live(sequence, u64::from(entry.base_bytes));
-                self.restore(chain, chunk, &entry);
+                (entry.version, entry.lsn, entry.base) = (version, lsn, sequence);
+                self.insert((chain, chunk), &entry);
             }
-            IndexChange::Write(_) | IndexChange::Punch(_) | IndexChange::Remove => {
-                // A chunk belongs to one chain; the caller has checked that.
-                let known = self.chain_of(chunk);
-                let chain = known.unwrap_or(chain);
-                let mutate = |entry: &mut Entry| entry.mutate((lsn, origin, version), &effect);
-                let change = self.chunks.edit(chain, chunk, mutate).unwrap_or_else(|| {
-                    let mut entry = Entry {
-                        base: sequence,
-                        base_bytes: RECORD_HEADER_BYTES as u32,
-                        ..Entry::default()
-                    };
-                    let change = mutate(&mut entry);
-                    self.chunks.insert(chain, chunk, &entry);
-                    self.add_live(sequence, RECORD_HEADER_BYTES as u64);
-                    change
-                });
-                if !change.kept.is_empty() {
-                    self.pinned.insert((chain, chunk));
-                }
-                if change.is_gone {
-                    self.gone.insert((chain, chunk));
-                } else {
-                    self.gone.remove(&(chain, chunk));
-                }
-                let was_live = known.is_some() && !change.was_removed;
-                self.live_chunks = self.live_chunks + u64::from(!change.is_removed) - u64::from(was_live);
-                self.account(&change.taken, change.put.iter().chain(&change.kept));
+            IndexChange::Mutate(blocks) => {
+                let mutation = LoggedMutation {
+                    lsn,
+                    version,
+                    origin,
+                    blocks,
+                };
+                self.mutate((chain, chunk), sequence, &mutation);
             }
         }
     }
 
+    fn insert(&mut self, place: Place, entry: &Entry) {
+        self.live_chunks += u64::from(!entry.removed);
+        entry
+            .costs()
+            .for_each(|(sequence, bytes)| self.add_live(sequence, bytes));
+        self.mark(place, Marks::of(entry));
+        self.chunks.put(place, entry);
+    }
+
+    /// The place of a chunk that is about to change. A patch can be settled only as the start has
+    /// counted it.
+    fn place_to_change(&mut self, chunk: ChunkId) -> Option<Place> {
+        let place = (self.chain_of(chunk)?, chunk);
+        if !self.unsettled.is_empty() && matches!(self.chunks.table.get(place), Some(Row::Patch(_))) {
+            self.settle(place);
+        }
+        Some(place)
+    }
+
+    fn mutate(&mut self, new: Place, sequence: Sequence, mutation: &LoggedMutation) {
+        // A chunk belongs to one chain; the caller has checked that.
+        let known = self.place_to_change(new.1);
+        let Some((place, change)) = known.and_then(|it| Some((it, self.chunks.mutate(it, mutation)?))) else {
+            let mut entry = Entry {
+                base: sequence,
+                base_bytes: RECORD_HEADER_BYTES as u32,
+                ..Entry::default()
+            };
+            entry.mutate(mutation);
+            return self.insert(new, &entry);
+        };
+        if !change.kept.is_empty() {
+            self.pinned.insert(place);
+        }
+        if change.is_gone {
+            self.gone.insert(place);
+        } else {
+            self.gone.remove(&place);
+        }
+        self.count_change(&change);
+    }
+
     pub(super) fn forget(&mut self, chunk: ChunkId) {
-        let Some((chain, stored)) = self.chunks.remove(chunk) else {
+        let Some(place) = self.place_to_change(chunk) else {
             return;
         };
-        self.gone.remove(&(chain, chunk));
-        self.pinned.remove(&(chain, chunk));
-        let entry = stored.entry();
-        self.live_chunks -= u64::from(!entry.removed);
-        self.account(entry.all_extents(), []);
-        self.remove_live(entry.base, u64::from(entry.base_bytes));
+        let entry = self.get(chunk).unwrap_or_default().into_owned();
+        self.uncount(&entry);
+        self.mark(place, Marks::default());
+        self.chunks.remove(place);
     }
 }
 
@@ -365,11 +402,9 @@ mod tests {
     #[test]
     fn a_chunk_of_the_checkpoint_is_counted_until_it_is_dropped() {
         let mut index = Index::default();
-        let (chain, chunk) = (
-            ChainId(1),
-            ChunkId::new(dfs_common::DataId::numbered(7), dfs_common::ChunkIndex(0)),
-        );
-        index.restore(chain, chunk, &Entry::default());
+        let chunk = ChunkId::new(dfs_common::DataId::numbered(7), dfs_common::ChunkIndex(0));
+        index.restore((ChainId(1), chunk), Row::Entry((&Entry::default()).into()));
+        index.recount(Arc::default(), &Vec::new());
         assert_eq!(index.live_chunks(), 1);
         index.forget(chunk);
         assert_eq!(index.live_chunks(), 0);

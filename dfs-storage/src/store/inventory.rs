@@ -1,6 +1,6 @@
 //! Finds the segments of a store, and repairs their headers.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::sync::Arc;
 
 use dfs_disk::{Disk, DiskFile};
@@ -14,6 +14,7 @@ use super::format::{
 use super::index::SegmentFile;
 use super::scan::{Scan, scan};
 use super::segments::{FreeSegment, Geometry, free_header, segment_name, segment_slot, write_synced};
+use super::shards::SHARD_PREFIX;
 use super::types::{RecoveryReport, Rot};
 
 /// How many sequence numbers are tried to restore a damaged header, newest first. They cover weeks
@@ -33,6 +34,9 @@ pub(super) struct Inventory {
     pub(super) damaged: Vec<(u32, Arc<dyn DiskFile>)>,
     /// Those of `used` whose headers were not read, and have only their sequence.
     pub(super) unchecked: Vec<Sequence>,
+    /// Slots with a readable header.
+    pub(super) headed: HashSet<u32>,
+    pub(super) shard_files: Vec<String>,
     pub(super) slots: u32,
     pub(super) next_slot: u32,
     pub(super) durable: Lsn,
@@ -51,6 +55,11 @@ pub(super) fn inventory(disk: &dyn Disk, geometry: &Geometry, trusted: &TrustedS
         damaged: Vec::new(),
         slots: slots.len() as u32,
         unchecked: Vec::new(),
+        headed: HashSet::new(),
+        shard_files: names
+            .into_iter()
+            .filter(|name| name.starts_with(SHARD_PREFIX))
+            .collect(),
         // A trusted slot may have been removed. A new file of its name would be trusted too.
         next_slot: slots.iter().chain(trusted.keys()).max().map_or(0, |slot| slot + 1),
         durable: Lsn::default(),
@@ -88,6 +97,7 @@ pub(super) fn inventory(disk: &dyn Disk, geometry: &Geometry, trusted: &TrustedS
                         header.node, header.cluster, header.slot
                     )));
                 }
+                out.headed.insert(slot);
                 out.durable = out.durable.max(header.durable);
                 out.next_sequence = out.next_sequence.max(Sequence(header.sequence.0 + 1));
                 match header.state {

@@ -12,7 +12,7 @@
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use dfs_common::planted::{self, Bug};
@@ -32,6 +32,7 @@ use super::format::{
 use super::index::{Index, IndexChange, Publication, Segment, SegmentEnd, SegmentFile};
 use super::quiet::Quiet;
 use super::segments::{FreeSegment, Geometry, RESERVE_SEGMENTS, segment_name};
+use super::shard_files::ShardFiles;
 use super::start::Start;
 use super::types::{StoreFormat, StoreOptions, Urgency};
 
@@ -109,6 +110,7 @@ pub(super) struct State {
     pub(super) next_sequence: Sequence,
     pub(super) format: StoreFormat,
     pub(super) fault: Option<Fault>,
+    index_fault: Arc<OnceLock<Fault>>,
     /// The disk had no room for the last segment that was to be created.
     pub(super) disk_full: bool,
     pub(super) since_checkpoint_bytes: u64,
@@ -150,6 +152,11 @@ pub(super) struct Log {
     pub(super) at_rest_after: Duration,
     pub(super) checkpoint_interval_bytes: u64,
     pub(super) headers_read_max: u32,
+    pub(super) index_memory_bytes: u64,
+    pub(super) shard_bytes: u64,
+    pub(super) shard_files: Mutex<ShardFiles>,
+    /// See [`super::shards`].
+    pub(super) index_fault: Arc<OnceLock<Fault>>,
     /// Locked after `state`, if both are.
     pub(super) changed_slots: Mutex<ChangedSlots>,
 }
@@ -182,10 +189,22 @@ impl Log {
             .file
             .keep_open()
             .map_err(|error| StoreError::io("opening the log's last segment", error))?;
+        let index_fault = Arc::clone(&index.chunks.shards.fault);
+        let state = State::new(
+            start,
+            (active, offset),
+            max_slots,
+            options.format,
+            Arc::clone(&index_fault),
+        );
         Ok(Self {
             disk,
             geometry,
-            state: Mutex::new(State::new(start, active, offset, max_slots, options.format)),
+            state: Mutex::new(state),
+            index_memory_bytes: options.index_memory_bytes,
+            shard_bytes: options.shard_bytes,
+            shard_files: Mutex::new(ShardFiles::after(&index.chunks.shards)),
+            index_fault,
             changed: Condvar::new(),
             shortage: Mutex::default(),
             patience: options.patience,
@@ -211,13 +230,6 @@ impl Log {
 
     pub(super) fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock()
-    }
-
-    pub(super) fn fault(&self) -> Option<Fault> {
-        if planted::is(Bug::PoisonIgnored) {
-            return None;
-        }
-        self.lock().fault.clone()
     }
 
     pub(super) fn largest_record_bytes(&self) -> usize {
@@ -252,6 +264,7 @@ impl Log {
         build: impl FnOnce(&mut Draft, &mut State, &Index) -> Option<(Vec<u8>, IndexChange)>,
     ) -> Result<bool, StoreError> {
         let chunk = draft.chunk;
+        drop(self.index_for(chunk));
         let mut state = self.lock();
         self.wait_for(&mut state, |state| state.frozen.is_none())?;
         state.frozen = Some(chunk);
@@ -302,6 +315,8 @@ impl Log {
             || self.index.read().head(draft.chunk).map(|head| head.version),
             |&(_, version)| version,
         );
+        // The lookup may have failed.
+        state.check()?;
         let after = match draft.kind {
             // Data records do not change the chunk's version.
             Kind::Data => before,
@@ -605,7 +620,13 @@ impl Log {
 }
 
 impl State {
-    fn new(start: Start, active: Arc<SegmentFile>, offset: u32, max_slots: u32, format: StoreFormat) -> Self {
+    fn new(
+        start: Start,
+        (active, offset): (Arc<SegmentFile>, u32),
+        max_slots: u32,
+        format: StoreFormat,
+        index_fault: Arc<OnceLock<Fault>>,
+    ) -> Self {
         Self {
             dirty: vec![Dirty {
                 file: Arc::clone(&active),
@@ -629,6 +650,7 @@ impl State {
             next_slot: start.next_slot,
             next_sequence: start.next_sequence,
             fault: None,
+            index_fault,
             disk_full: start.disk_full,
             format,
             since_checkpoint_bytes: start.replayed_bytes,
@@ -645,7 +667,7 @@ impl State {
     }
 
     pub(super) fn check(&self) -> Result<(), StoreError> {
-        match &self.fault {
+        match self.fault.as_ref().or(self.index_fault.get()) {
             None => Ok(()),
             Some(_) if planted::is(Bug::PoisonIgnored) => Ok(()),
             Some(fault) => Err(fault.error()),

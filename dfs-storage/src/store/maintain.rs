@@ -20,6 +20,7 @@ use super::error::StoreError;
 use super::format::{DATA_START, Kind, SEGMENT_HEADER_BYTES, SegmentHeader, SegmentHeaderRead, Sequence};
 use super::index::{IndexChange, SegmentEnd, SegmentFile};
 use super::log::{Draft, Log, State};
+use super::places::Places;
 use super::read::read_extent;
 use super::scan::list_chunks;
 use super::segments::{FreeSegment, RESERVE_SEGMENTS, free_header, segment_name};
@@ -53,6 +54,9 @@ const COMPACT_BELOW_PERCENT_WHEN_FULL: u64 = 95;
 
 /// Space is short when no more than this many segments are available in addition to the reserve.
 const SHORT_SEGMENTS: u32 = 1;
+
+/// Pages of shards that one step reads after a start.
+const SETTLED_PAGES: usize = 2_048;
 
 struct Victim {
     file: Arc<SegmentFile>,
@@ -124,7 +128,13 @@ impl Log {
             Slack::InUse
         };
         report.reclaimed_bytes += self.retire()?;
-        if due {
+        let is_index_busy = self.settle(Places::ALL, SETTLED_PAGES) | self.merge(at_rest)?;
+        // A merge that has found no room may get it from the obsolete shards.
+        let frees_shards = {
+            let files = self.shard_files.lock();
+            !is_index_busy && !files.obsolete.is_empty() && (at_rest || files.not_before.is_some())
+        };
+        if due || frees_shards {
             self.write_checkpoint()?;
             report.checkpointed = true;
         } else if let Some(victim) = self.victim(slack)? {
@@ -140,7 +150,7 @@ impl Log {
         }
         quiet.appended_bytes += self.lock().appended_bytes - appended;
         let next = self.victim(slack)?;
-        report.more = next.is_some();
+        report.more = next.is_some() || is_index_busy;
         report.urgent = next.is_some_and(|victim| victim.urgent);
         Ok(report)
     }
@@ -351,7 +361,8 @@ impl Log {
     fn move_chunk(&self, victim: &Victim, chain: ChainId, chunk: ChunkId) -> Result<(), StoreError> {
         let file = &victim.file;
         let sequence = file.sequence;
-        let here: Vec<Extent> = self.index.read().get(chunk).map_or_else(Vec::new, |entry| {
+        self.settle(Places::only((chain, chunk)), 1);
+        let here: Vec<Extent> = self.index_for(chunk).get(chunk).map_or_else(Vec::new, |entry| {
             let of_segment = |extent: &&Extent| extent.sequence == sequence;
             entry.all_extents().filter(of_segment).copied().collect()
         });

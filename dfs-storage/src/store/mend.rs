@@ -59,7 +59,7 @@ fn bad_in(chunk: ChunkId, extent: &Extent, file: &SegmentFile, bad: &mut Vec<Blo
 impl Log {
     /// See [`super::ChunkStore::bad_blocks`].
     pub(super) fn bad_blocks(&self, chunk: ChunkId) -> Result<Vec<BlockRun>, StoreError> {
-        let located = locate(&self.index.read(), chunk, Selection::All, 0..u32::MAX)?;
+        let located = locate(self, chunk, Selection::All, 0..u32::MAX)?;
         let mut bad = Vec::new();
         for (whole, file) in &located.extents {
             let mut from = whole.first.0;
@@ -80,7 +80,7 @@ impl Log {
         let _staging = self.staging.read();
         let mut rest = payload.clone();
         let mut copies = Vec::new();
-        let chain = self.index.read().chain_of(chunk);
+        let chain = self.index_for(chunk).chain_of(chunk);
         let Some(chain) = chain else { return Ok(0) };
         for run in runs {
             let length = payload_bytes(run.blocks, run.last_length_bytes);
@@ -149,7 +149,7 @@ impl Log {
 
     /// Whether the chunk has this block with this version and length.
     fn has_block(&self, chunk: ChunkId, block: u32, version: ChunkVersion, length: usize) -> bool {
-        let index = self.index.read();
+        let index = self.index_for(chunk);
         let there = index
             .get(chunk)
             .filter(|entry| entry.health != Health::Incomplete)

@@ -1,5 +1,5 @@
 //! The block log: stores all chunks of a storage node in large append-only segments, with an index
-//! in memory.
+//! in memory and, if it is large, in shards on disk.
 //!
 //! Invariant: acknowledged mutations are a prefix of the log, synced ones a prefix of those, and
 //! the index is a function of the log alone. So a killed process loses no acknowledged mutation, a
@@ -8,9 +8,10 @@
 //! Why a log: writes are sequential, one fdatasync covers all waiting callers, a crash cannot tear
 //! a block that is overwritten, and a small file costs one append. `format` defines the bytes,
 //! `log` orders the writes, `recovery` rebuilds the index, and `maintain` compacts and has
-//! `checkpointing` save the index.
+//! `checkpointing` save the index and `merge` move it to shards.
 
 pub mod adopt;
+mod change;
 mod changed;
 mod checkpoint;
 mod checkpointing;
@@ -22,18 +23,26 @@ mod headers;
 mod index;
 mod install;
 mod inventory;
+mod layers;
 mod log;
+mod lookup;
 mod maintain;
 mod mend;
+mod merge;
 mod packed;
+mod patch;
 mod pins;
+mod places;
 mod queries;
 mod quiet;
 mod read;
 mod recovery;
 mod replay;
+mod rows;
 mod scan;
 mod segments;
+mod shard_files;
+mod shards;
 mod start;
 mod superblock;
 mod table;
@@ -52,6 +61,7 @@ use dfs_common::wire::storage::{BlockRun, ChunkSummary, Mutation, Origin};
 use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, Scarce, StoreId};
 use dfs_disk::Disk;
 
+use self::change::BlockChange;
 use self::changed::CHANGED_FILE;
 use self::checkpoint::CHECKPOINT_FILE;
 use self::entry::Extent;
@@ -61,6 +71,7 @@ use self::index::IndexChange;
 use self::install::check_blocks;
 use self::log::{Draft, Log};
 use self::segments::{Geometry, RESERVE_SEGMENTS, segment_slot};
+use self::shards::SHARD_PREFIX;
 use self::superblock::{SUPERBLOCK_COPY_FILE, SUPERBLOCK_FILE, heal_superblock, superblock};
 use self::types::Urgency;
 
@@ -113,6 +124,11 @@ impl ChunkStore {
         segment_slot(name).is_some()
     }
 
+    /// Whether this is the name of a file of the index.
+    pub fn is_shard(name: &str) -> bool {
+        name.starts_with(SHARD_PREFIX)
+    }
+
     /// Returns why an earlier run condemned a store that is not open; `None` if none did.
     ///
     /// # Errors
@@ -133,6 +149,7 @@ impl ChunkStore {
         let names = disk.list().map_err(io)?;
         let ours = |name: &&String| {
             Self::is_segment(name)
+                || Self::is_shard(name)
                 || [SUPERBLOCK_FILE, SUPERBLOCK_COPY_FILE, CHECKPOINT_FILE, CHANGED_FILE].contains(&name.as_str())
         };
         for name in names.iter().filter(ours) {
@@ -166,7 +183,7 @@ impl ChunkStore {
             store: superblock.store,
             segment_size_bytes: superblock.segment_size_bytes,
         };
-        let max_slots = slots(options.capacity_bytes, &geometry);
+        let max_slots = slots(options.capacity_bytes, 0, &geometry);
         if max_slots < MIN_SLOTS {
             return Err(StoreError::Incompatible(format!(
                 "a capacity of {} bytes is too small: a store needs at least {}",
@@ -222,14 +239,17 @@ impl ChunkStore {
             ..Draft::state(chain, chunk, version)
         };
         match *mutation {
-            Mutation::Remove => self.log.append(&draft, &[], &[], |_, _| IndexChange::Remove),
+            Mutation::Remove => self
+                .log
+                .append(&draft, &[], &[], |_, _| IndexChange::Mutate(BlockChange::Remove)),
             Mutation::Punch { first, blocks } => {
                 draft.kind = Kind::Punch;
                 draft.first = first;
                 draft.blocks = blocks;
                 let end = first.0.saturating_add(blocks);
-                self.log
-                    .append(&draft, &[], &[], |_, _| IndexChange::Punch(first.0..end))
+                self.log.append(&draft, &[], &[], |_, _| {
+                    IndexChange::Mutate(BlockChange::Punch(first.0..end))
+                })
             }
             Mutation::Write {
                 first,
@@ -253,7 +273,7 @@ impl ChunkStore {
                 let sums = checksums(chunk, version, first, blocks, payload);
                 self.with_room(|| {
                     self.log.append(&draft, &sums, payload, |file, offset| {
-                        IndexChange::Write(Extent {
+                        IndexChange::Mutate(BlockChange::Write(Extent {
                             sequence: file.sequence,
                             version,
                             offset,
@@ -262,7 +282,7 @@ impl ChunkStore {
                             skip: 0,
                             blocks: blocks as u16,
                             last_length_bytes: last_length_bytes as u16,
-                        })
+                        }))
                     })
                 })
             }
@@ -270,7 +290,9 @@ impl ChunkStore {
     }
 
     fn check_chain(&self, chain: ChainId, chunk: ChunkId) -> Result<(), StoreError> {
-        match self.log.index.read().chain_of(chunk) {
+        let holds = self.chain_of(chunk);
+        self.check_index()?;
+        match holds {
             Some(holds) if holds != chain => Err(StoreError::WrongChain {
                 chunk,
                 holds,
@@ -334,12 +356,12 @@ impl ChunkStore {
         first: BlockIndex,
         blocks: u32,
     ) -> Result<ChunkRead, StoreError> {
-        read::read(&self.log.index, chunk, selection, first, blocks)
+        read::read(&self.log, chunk, selection, first, blocks)
     }
 
     /// Version, size and digest of a chunk.
     pub fn summarize(&self, chunk: ChunkId, digest: DigestOf) -> Result<ChunkSummary, StoreError> {
-        read::summarize(&self.log.index, chunk, digest)
+        read::summarize(&self.log, chunk, digest)
     }
 
     /// Blocks of a chunk that do not match their checksums, with the version that each should have.
@@ -365,23 +387,17 @@ impl ChunkStore {
         Ok(rebuilt)
     }
 
-    /// Chunks of all chains after `after`, without tombstones that keep no blocks.
-    pub fn chunks_after(&self, after: Option<(ChainId, ChunkId)>, limit: usize) -> Vec<(ChainId, ChunkId)> {
-        let index = self.log.index.read();
-        let all = index
-            .after(after)
-            .filter(|(_, _, stored)| !stored.head().removed || stored.entry().has_kept());
-        all.take(limit).map(|(chain, chunk, _)| (chain, chunk)).collect()
-    }
-
     /// Approximate size of a chunk on the disk.
     pub fn size_bytes(&self, chunk: ChunkId) -> u64 {
-        self.log.index.read().get(chunk).map_or(0, |entry| entry.size_bytes())
+        self.log
+            .index_for(chunk)
+            .get(chunk)
+            .map_or(0, |entry| entry.size_bytes())
     }
 
     /// Chain of a chunk in the store.
     pub fn chain_of(&self, chunk: ChunkId) -> Option<ChainId> {
-        self.log.index.read().chain_of(chunk)
+        self.log.index_for(chunk).chain_of(chunk)
     }
 
     /// Forgets a chunk entirely; no tombstone remains.
@@ -398,11 +414,6 @@ impl ChunkStore {
             .map(drop)
     }
 
-    /// Tombstones of removed files in this chain, at most `limit`.
-    pub fn gone(&self, chain: ChainId, limit: usize) -> Vec<(ChunkId, ChunkVersion)> {
-        self.log.index.read().gone(chain).take(limit).collect()
-    }
-
     /// Forgets those of the given chunks that are still tombstones of removed files at the given
     /// version.
     pub fn forget_gone(&self, chain: ChainId, chunks: &[(ChunkId, ChunkVersion)]) -> Result<(), StoreError> {
@@ -411,8 +422,9 @@ impl ChunkStore {
                 kind: Kind::Drop,
                 ..Draft::state(chain, chunk, ChunkVersion::NONE)
             };
-            self.log.append_state(draft, |_, _, index| {
+            self.log.append_state(draft, |draft, _, index| {
                 let entry = index.head(chunk)?;
+                draft.chain = index.chain_of(chunk)?;
                 // The head has seen the last snapshot of it go, even if this member has not.
                 (entry.is_purged() && entry.version == version).then(|| (Vec::new(), IndexChange::Drop))
             })?;
@@ -440,10 +452,18 @@ impl ChunkStore {
         u64::from(self.log.lock().slots) * u64::from(self.log.geometry.segment_size_bytes)
     }
 
+    /// Size of the index's files, without the checkpoint.
+    pub fn shard_bytes(&self) -> u64 {
+        let obsolete = self.log.shard_files.lock().obsolete_bytes();
+        let index = self.log.index.read();
+        obsolete + index.chunks.shards.all.iter().map(|it| it.id.size_bytes()).sum::<u64>()
+    }
+
     /// Sets how much of its disk the store may use. The store keeps what it has, even if that is
     /// more.
     pub fn set_capacity(&self, bytes: u64) {
-        self.log.lock().max_slots = slots(bytes, &self.log.geometry).max(MIN_SLOTS);
+        let slots = slots(bytes, self.shard_bytes(), &self.log.geometry);
+        self.log.lock().max_slots = slots.max(MIN_SLOTS);
     }
 
     /// Why the store accepts no more writes; `None` if it has no fault.
@@ -483,7 +503,10 @@ impl ChunkStore {
     }
 }
 
-/// Segments that fit into a capacity.
-fn slots(capacity_bytes: u64, geometry: &Geometry) -> u32 {
-    u32::try_from(capacity_bytes / u64::from(geometry.segment_size_bytes)).unwrap_or(u32::MAX)
+/// Segments that fit into a capacity. The index may grow after all of them are created, so it gets
+/// the room that it would need for random writes. Its first GiB fits into what a node leaves free.
+fn slots(capacity_bytes: u64, shard_bytes: u64, geometry: &Geometry) -> u32 {
+    let index_bytes = (capacity_bytes / 400).saturating_sub(1 << 30).max(shard_bytes);
+    u32::try_from(capacity_bytes.saturating_sub(index_bytes) / u64::from(geometry.segment_size_bytes))
+        .unwrap_or(u32::MAX)
 }

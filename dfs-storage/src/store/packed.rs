@@ -1,4 +1,4 @@
-//! The compact encoding of an entry, in memory and in the checkpoint. Pure.
+//! The compact encoding of an entry, in memory, in the checkpoint and in shards. Pure.
 //!
 //! Numbers are LEB128. Those that resemble an earlier one are stored as the difference, and the
 //! usual values of an extent as flags. A small file takes about 50 bytes, and a random write of one
@@ -21,7 +21,7 @@ use super::types::REMEMBERED_REQUESTS;
 /// Flags of an extent. Each announces the numbers in which it differs from the usual.
 const AFTER_HOLE: u8 = 1;
 const OTHER_SEGMENT: u8 = 2;
-const OTHER_EPOCH: u8 = 4;
+pub(super) const OTHER_EPOCH: u8 = 4;
 const MANY_BLOCKS: u8 = 8;
 const PART_OF_RECORD: u8 = 16;
 const SHORT_END: u8 = 32;
@@ -30,7 +30,7 @@ const SHORT_END: u8 = 32;
 const OTHER_SESSION: u8 = 8;
 
 /// The low bits of a record's offset are zero.
-const ALIGN_BITS: u32 = RECORD_ALIGN_BYTES.ilog2();
+pub(super) const ALIGN_BITS: u32 = RECORD_ALIGN_BYTES.ilog2();
 
 impl Writer {
     pub(super) fn number(&mut self, value: impl Into<u64>) {
@@ -43,17 +43,17 @@ impl Writer {
     }
 
     /// The sign is the lowest bit, so that small differences are short in both directions.
-    fn difference(&mut self, value: u64, from: u64) {
+    pub(super) fn difference(&mut self, value: u64, from: u64) {
         let signed = value.wrapping_sub(from).cast_signed();
         self.number((signed << 1 ^ signed >> 63).cast_unsigned());
     }
 
-    fn short_version(&mut self, version: ChunkVersion) {
+    pub(super) fn short_version(&mut self, version: ChunkVersion) {
         self.number(version.epoch.0);
         self.number(version.counter);
     }
 
-    fn version_near(&mut self, version: ChunkVersion, newest: ChunkVersion) {
+    pub(super) fn version_near(&mut self, version: ChunkVersion, newest: ChunkVersion) {
         if version.epoch != newest.epoch {
             self.number(version.epoch.0);
         }
@@ -112,7 +112,7 @@ impl Writer {
 }
 
 #[expect(clippy::fn_params_excessive_bools, reason = "it turns one into a bit")]
-const fn flag(is_set: bool, flag: u8) -> u8 {
+pub(super) const fn flag(is_set: bool, flag: u8) -> u8 {
     if is_set { flag } else { 0 }
 }
 
@@ -133,7 +133,7 @@ impl Reader<'_> {
         }
     }
 
-    fn number_or<T: TryFrom<u64>>(&mut self, flag: u8, usual: T) -> Option<T> {
+    pub(super) fn number_or<T: TryFrom<u64>>(&mut self, flag: u8, usual: T) -> Option<T> {
         if flag == 0 { Some(usual) } else { self.number() }
     }
 
@@ -142,19 +142,19 @@ impl Reader<'_> {
         self.number().filter(|&count| count <= most.min(self.0.len() / 3))
     }
 
-    fn difference(&mut self, from: u64) -> Option<u64> {
+    pub(super) fn difference(&mut self, from: u64) -> Option<u64> {
         let folded: u64 = self.number()?;
         Some(from.wrapping_add(folded >> 1 ^ (folded & 1).wrapping_neg()))
     }
 
-    fn short_version(&mut self) -> Option<ChunkVersion> {
+    pub(super) fn short_version(&mut self) -> Option<ChunkVersion> {
         Some(ChunkVersion {
             epoch: Epoch(self.number()?),
             counter: self.number()?,
         })
     }
 
-    fn version_near(&mut self, flags: u8, newest: ChunkVersion) -> Option<ChunkVersion> {
+    pub(super) fn version_near(&mut self, flags: u8, newest: ChunkVersion) -> Option<ChunkVersion> {
         Some(ChunkVersion {
             epoch: Epoch(self.number_or(flags & OTHER_EPOCH, newest.epoch.0)?),
             counter: self.difference(newest.counter)?,

@@ -1,7 +1,4 @@
-//! Questions about chunks that the index answers without the disk.
-
-use std::borrow::Cow;
-use std::ops::Bound;
+//! Questions about chunks that the index answers alone.
 
 use dfs_common::planted::{self, Bug};
 use dfs_common::units::{BLOCK_SIZE_BYTES, DEFAULT_CHUNK_SIZE_BYTES};
@@ -14,25 +11,28 @@ use dfs_replica::RunsQuery;
 
 use super::ChunkStore;
 use super::entry::{self, Entry, Head, Health};
-use super::index::Index;
+use super::error::StoreError;
+use super::places::Places;
 use super::types::Selection;
 
-/// Chunks of a data id at or after `from`, tombstones included.
-fn of_data(
-    index: &Index,
-    chain: ChainId,
-    data: DataId,
-    from: ChunkIndex,
-) -> impl Iterator<Item = (ChunkId, Cow<'_, Entry>)> {
-    index
-        .chain_from(chain, Bound::Included(ChunkId::new(data, from)))
-        .take_while(move |(chunk, _)| chunk.data == data)
-        .map(|(chunk, stored)| (chunk, stored.entry()))
+fn chain_after(chain: ChainId, after: Option<ChunkId>) -> Places {
+    Places::of_chain(chain).after(after.map(|chunk| (chain, chunk)))
 }
 
 impl ChunkStore {
     fn head(&self, chunk: ChunkId) -> Option<Head> {
-        self.log.index.read().head(chunk)
+        self.log.index_for(chunk).head(chunk)
+    }
+
+    /// Whether part of the index is on disk, so that a question may have to wait for a seek.
+    pub fn has_shards(&self) -> bool {
+        !self.log.index.read().chunks.shards.all.is_empty()
+    }
+
+    /// Fails if a question may have got a wrong answer, because the index could not be read. Call
+    /// it after the questions, and before anything that depends on them leaves the node.
+    pub fn check_index(&self) -> Result<(), StoreError> {
+        self.log.check_index()
     }
 
     /// Version of a chunk: `NONE` if it is unknown, the last one if it was removed.
@@ -48,7 +48,7 @@ impl ChunkStore {
 
     /// Version of the mutation that wrote a block; `NONE` for a hole.
     pub fn block_version(&self, chunk: ChunkId, block: BlockIndex) -> ChunkVersion {
-        let index = self.log.index.read();
+        let index = self.log.index_for(chunk);
         let end = block.0.saturating_add(1);
         let extent = index
             .get(chunk)
@@ -61,7 +61,7 @@ impl ChunkStore {
         if planted::is(Bug::ChunkDedupeForgets) {
             return None;
         }
-        self.log.index.read().stored(chunk)?.remembered(id)
+        self.log.index_for(chunk).stored(chunk)?.remembered(id)
     }
 
     /// What a copy of the chunk includes besides the data.
@@ -71,7 +71,7 @@ impl ChunkStore {
 
     /// The same, with the runs that each of its pins keeps.
     pub fn history(&self, chunk: ChunkId) -> (ChunkMemory, Vec<(SnapshotId, BlockRun)>) {
-        let index = self.log.index.read();
+        let index = self.log.index_for(chunk);
         let Some(entry) = index.get(chunk).filter(|_| !planted::is(Bug::CopyWithoutMemory)) else {
             return Default::default();
         };
@@ -109,7 +109,7 @@ impl ChunkStore {
     /// Everything about a chunk except its data, some of which may be damaged. `None` if a mutation
     /// of the chunk is lost, so that its state is unknown.
     pub fn state(&self, chunk: ChunkId) -> Option<ChunkState> {
-        let index = self.log.index.read();
+        let index = self.log.index_for(chunk);
         let entry = index.get(chunk);
         let entry = entry.as_deref();
         if entry.is_some_and(|entry| entry.health == Health::Incomplete) {
@@ -125,7 +125,7 @@ impl ChunkStore {
 
     /// Whether a version is part of the chunk's history.
     pub fn has_version(&self, chunk: ChunkId, version: ChunkVersion) -> bool {
-        let index = self.log.index.read();
+        let index = self.log.index_for(chunk);
         let entry = index.get(chunk);
         let entry = entry.as_deref();
         let earlier = entry.map_or(&[][..], |entry| &entry.earlier);
@@ -136,46 +136,82 @@ impl ChunkStore {
     /// Chunks of a chain after `after` in order, tombstones included. A chunk that recovery found
     /// damaged is listed with version `NONE`, so that it is copied from a peer.
     pub fn list(&self, chain: ChainId, after: Option<ChunkId>, limit: usize) -> Vec<(ChunkId, ChunkVersion)> {
-        let index = self.log.index.read();
-        let all = index.chain_after(chain, after).take(limit);
-        all.map(|(chunk, stored)| match stored.head() {
-            head if head.health == Health::Sound => (chunk, head.version),
-            _ => (chunk, ChunkVersion::NONE),
+        self.log
+            .collect(chain_after(chain, after), limit, |(_, chunk), stored| {
+                match stored.head() {
+                    head if head.health == Health::Sound => Some((chunk, head.version)),
+                    _ => Some((chunk, ChunkVersion::NONE)),
+                }
+            })
+    }
+
+    /// `false` if the chain certainly has no chunks here. It reads no page.
+    pub fn may_have_chunks(&self, chain: ChainId) -> bool {
+        let chunks = &self.log.index.read().chunks;
+        chunks.shards.has_chain(chain) || chunks.table.entries(Places::of_chain(chain)).next().is_some()
+    }
+
+    /// Chunks of all chains after `after`, without tombstones that keep no blocks.
+    pub fn chunks_after(&self, after: Option<(ChainId, ChunkId)>, limit: usize) -> Vec<(ChainId, ChunkId)> {
+        self.log.collect(Places::ALL.after(after), limit, |place, stored| {
+            (!stored.head().removed || stored.entry().has_kept()).then_some(place)
         })
-        .collect()
+    }
+
+    /// Tombstones of removed files in this chain, at most `limit`.
+    pub fn gone(&self, chain: ChainId, limit: usize) -> Vec<(ChunkId, ChunkVersion)> {
+        let places: Vec<_> = self
+            .log
+            .index
+            .read()
+            .gone
+            .range(Places::of_chain(chain))
+            .take(limit)
+            .copied()
+            .collect();
+        let version = |chunk| Some(self.log.index_for(chunk).get(chunk).filter(|it| it.is_gone())?.version);
+        places
+            .into_iter()
+            .filter_map(|(_, chunk)| Some((chunk, version(chunk)?)))
+            .collect()
     }
 
     /// Like [`Self::list`], but without the tombstones of removed files. Members forget those at
     /// different times, so they would look like differences.
     pub fn list_kept(&self, chain: ChainId, after: Option<ChunkId>, limit: usize) -> Vec<ChunkId> {
-        let index = self.log.index.read();
-        let kept = index.chain_after(chain, after).filter(|(_, it)| !it.head().is_purged());
-        kept.map(|(chunk, _)| chunk).take(limit).collect()
+        self.log
+            .collect(chain_after(chain, after), limit, |(_, chunk), stored| {
+                (!stored.head().is_purged()).then_some(chunk)
+            })
     }
 
     /// Chunks of a data id at or after `from`, tombstones included.
     pub fn chunks_of(&self, chain: ChainId, data: DataId, from: ChunkIndex) -> Vec<ChunkId> {
-        let index = self.log.index.read();
-        of_data(&index, chain, data, from).map(|(chunk, _)| chunk).collect()
+        self.log
+            .collect(Places::of_file(chain, data, from), usize::MAX, |(_, chunk), _| {
+                Some(chunk)
+            })
     }
 
     /// The file's last chunk at or after `from` that has data, and the number of bytes from its
     /// start to the end of the data. That is `u32::MAX` if a mutation of the chunk is lost, so that
     /// the end is unknown.
     pub fn file_end(&self, chain: ChainId, data: DataId, from: ChunkIndex) -> Option<(ChunkIndex, u32)> {
-        let index = self.log.index.read();
-        let ends = of_data(&index, chain, data, from).filter_map(|(chunk, entry)| {
-            if entry.removed {
-                return None;
-            }
-            if entry.health == Health::Incomplete {
-                return Some((chunk.index, u32::MAX));
-            }
-            let last = entry.extents.last()?;
-            let before = (last.end() - 1) * BLOCK_SIZE_BYTES as u32;
-            Some((chunk.index, before + u32::from(last.last_length_bytes)))
-        });
-        ends.last()
+        let mut ends = self
+            .log
+            .collect(Places::of_file(chain, data, from), usize::MAX, |(_, chunk), stored| {
+                let entry = stored.entry();
+                if entry.removed {
+                    return None;
+                }
+                if entry.health == Health::Incomplete {
+                    return Some((chunk.index, u32::MAX));
+                }
+                let last = entry.extents.last()?;
+                let before = (last.end() - 1) * BLOCK_SIZE_BYTES as u32;
+                Some((chunk.index, before + u32::from(last.last_length_bytes)))
+            });
+        ends.pop()
     }
 
     /// The file's blocks that have data, or that have changed. `None`: a snapshot is gone.
@@ -191,34 +227,37 @@ impl ChunkStore {
             RunsWanted::ChangedSince(slot) => Some(live.of_data(data, slot)?),
             RunsWanted::First | RunsWanted::Count => None,
         };
-        let index = self.log.index.read();
         let mut found = FileRuns::default();
-        for (chunk, entry) in of_data(&index, chain, data, from.0) {
-            let ranges = match since {
-                // Nobody knows what a lost mutation has changed.
-                Some(_) if entry.health == Health::Incomplete => {
-                    std::iter::once(0..DEFAULT_CHUNK_SIZE_BYTES / BLOCK_SIZE_BYTES as u32).collect()
-                }
-                Some(since) => entry.changed(since, selection),
-                None => entry
-                    .select(selection, &(0..u32::MAX))
-                    .iter()
-                    .map(|extent| extent.first.0..extent.end())
-                    .collect(),
-            };
-            let least = if chunk.index == from.0 { from.1.0 } else { 0 };
-            for range in ranges.into_iter().filter(|range| range.end > least) {
-                let first = range.start.max(least);
-                let run = FileRun {
-                    chunk: chunk.index,
-                    first: BlockIndex(first),
-                    blocks: range.end - first,
+        // Ends at the first chunk whose runs do not fit.
+        self.log
+            .collect(Places::of_file(chain, data, from.0), 1, |(_, chunk), stored| {
+                let entry = stored.entry();
+                let ranges = match since {
+                    // Nobody knows what a lost mutation has changed.
+                    Some(_) if entry.health == Health::Incomplete => {
+                        std::iter::once(0..DEFAULT_CHUNK_SIZE_BYTES / BLOCK_SIZE_BYTES as u32).collect()
+                    }
+                    Some(since) => entry.changed(since, selection),
+                    None => entry
+                        .select(selection, &(0..u32::MAX))
+                        .iter()
+                        .map(|extent| extent.first.0..extent.end())
+                        .collect(),
                 };
-                if !found.add(wanted, run) {
-                    return Some(found);
+                let least = if chunk.index == from.0 { from.1.0 } else { 0 };
+                for range in ranges.into_iter().filter(|range| range.end > least) {
+                    let first = range.start.max(least);
+                    let run = FileRun {
+                        chunk: chunk.index,
+                        first: BlockIndex(first),
+                        blocks: range.end - first,
+                    };
+                    if !found.add(wanted, run) {
+                        return Some(());
+                    }
                 }
-            }
-        }
+                None
+            });
         Some(found)
     }
 }

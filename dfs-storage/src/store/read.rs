@@ -13,7 +13,8 @@ use dfs_common::{BlockIndex, ChunkId, ChunkVersion};
 use super::entry::{Extent, Health};
 use super::error::StoreError;
 use super::format::{CHECKSUM_BYTES, RECORD_HEADER_BYTES, blocks_of, data_bytes, first_rotten, payload_bytes};
-use super::index::{Index, SegmentFile};
+use super::index::SegmentFile;
+use super::log::Log;
 use super::segments::segment_name;
 use super::types::{ChunkRead, DigestOf, Selection};
 
@@ -27,12 +28,15 @@ pub(super) struct ChunkExtents {
 }
 
 pub(super) fn locate(
-    index: &Index,
+    log: &Log,
     chunk: ChunkId,
     selection: Selection,
     blocks: Range<u32>,
 ) -> Result<ChunkExtents, StoreError> {
-    let Some(entry) = index.get(chunk) else {
+    let index = log.index_for(chunk);
+    let entry = index.get(chunk);
+    log.check_index()?;
+    let Some(entry) = entry else {
         return Ok(ChunkExtents {
             version: ChunkVersion::NONE,
             extents: Vec::new(),
@@ -138,13 +142,13 @@ fn read_record(chunk: ChunkId, extent: &Extent, file: &SegmentFile) -> Result<By
 }
 
 pub(super) fn read(
-    index: &parking_lot::RwLock<Index>,
+    log: &Log,
     chunk: ChunkId,
     selection: Selection,
     first: BlockIndex,
     blocks: u32,
 ) -> Result<ChunkRead, StoreError> {
-    let located = locate(&index.read(), chunk, selection, first.0..first.0.saturating_add(blocks))?;
+    let located = locate(log, chunk, selection, first.0..first.0.saturating_add(blocks))?;
     let runs = located.extents.iter().map(|(extent, _)| extent.run()).collect();
     let payload = match &located.extents[..] {
         [(extent, file)] if extent.blocks == extent.record_blocks => read_record(chunk, extent, file)?,
@@ -168,12 +172,8 @@ pub(super) fn read(
 
 /// Computes a digest over every block in order. It is the same on every replica, however its
 /// extents are divided.
-pub(super) fn summarize(
-    index: &parking_lot::RwLock<Index>,
-    chunk: ChunkId,
-    digest: DigestOf,
-) -> Result<ChunkSummary, StoreError> {
-    let located = match locate(&index.read(), chunk, Selection::Present, 0..u32::MAX) {
+pub(super) fn summarize(log: &Log, chunk: ChunkId, digest: DigestOf) -> Result<ChunkSummary, StoreError> {
+    let located = match locate(log, chunk, Selection::Present, 0..u32::MAX) {
         Ok(located) => located,
         Err(StoreError::Corrupt { block, .. }) => {
             return Ok(ChunkSummary {

@@ -23,9 +23,11 @@ use super::error::StoreError;
 use super::format::{Lsn, Sequence};
 use super::index::{Index, Segment, SegmentEnd, SegmentFile};
 use super::inventory::{Inventory, heal_headers, inventory, scan_segment};
-use super::replay::{Replay, set_health};
+use super::replay::Replay;
 use super::scan::Scan;
 use super::segments::{FreeSegment, Geometry, free_header, segment_name, write_synced};
+use super::shard_files::{check_rebuildable, condemn, remove_others};
+use super::shards::{MarkedChunks, Shards};
 use super::start::Start;
 use super::types::{RecoveryReport, Rot};
 
@@ -47,16 +49,28 @@ pub(super) fn recover(
 ) -> Result<RecoveredStore, StoreError> {
     let mut report = RecoveryReport::default();
     let mut index = Index::default();
-    let (checkpoint, checkpoint_bytes) = load_checkpoint(disk, geometry, &mut index, &mut report)?.unzip();
-    let (changed_slots, trusted) = ChangedSlots::load(disk, checkpoint.as_ref())
+    let loaded = load_checkpoint(disk, geometry, &mut index, &mut report)?;
+    let checkpoint = loaded.as_ref().map(|it| &it.checkpoint);
+    let (changed_slots, trusted) = ChangedSlots::load(disk, checkpoint)
         .map_err(|error| StoreError::io("reading the list of changed segments", error))?;
-    let is_distrusted = trusted.is_empty() && checkpoint.as_ref().is_some_and(|it| it.free.is_some());
+    let is_distrusted = trusted.is_empty() && checkpoint.is_some_and(|it| it.free.is_some());
     let mut inventory = inventory(disk, geometry, &trusted)?;
-    let (known, mut replay) = checkpoint
-        .map(|it| (it.segments, Replay::after(&it.header)))
+    if loaded.is_none() {
+        check_rebuildable(disk, &inventory.shard_files)?;
+    }
+    let (mut replay, known, marked, checkpoint_bytes) = loaded
+        .map(|it| {
+            (
+                Replay::after(&it.checkpoint.header, it.shards),
+                it.checkpoint.segments,
+                it.marked,
+                it.bytes,
+            )
+        })
         .unwrap_or_default();
     // Losses that an earlier start has reported already.
-    let known_lost: HashSet<ChunkId> = index.incomplete().collect();
+    let on_disk = marked.iter().filter(|it| it.1.is_incomplete).map(|it| it.0.1);
+    let known_lost: HashSet<ChunkId> = index.incomplete().chain(on_disk).collect();
     inventory.durable = inventory.durable.max(replay.durable);
     inventory.next_sequence = inventory.next_sequence.max(replay.next_sequence);
     heal_headers(&mut inventory, geometry, &mut report)?;
@@ -71,12 +85,16 @@ pub(super) fn recover(
         &mut index,
         &mut report,
     )?;
-    check_extents(&mut index, &mut report);
+    let lost = index.recount(Arc::clone(&replay.shards), &marked);
+    let is_suspect = !report.rot.is_empty() || has_lost_segment(&inventory, &known);
+    check_extents(disk, &mut index, &mut report, (lost, &known_lost), is_suspect)?;
+    remove_others(disk, std::mem::take(&mut inventory.shard_files), &replay.shards)
+        .map_err(|error| StoreError::io("removing unused shards of the index", error))?;
     if has_new_loss(&index, &report, &known_lost) {
         // The lost records may be those before a removal, with the requests that they remembered.
         // The other members have them, so these chunks are copied again.
         for &chunk in &replay.unanchored {
-            set_health(&mut index, chunk, Health::Rotten);
+            index.worsen(chunk, Health::Rotten);
         }
         give_up()?;
         free_damaged(&mut inventory, geometry, &replay)?;
@@ -102,7 +120,7 @@ pub(super) fn recover(
     }
     sync_from(&index, replay.from)?;
     report.segments = index.segments.len() as u64;
-    report.chunks = index.len() as u64;
+    report.chunks = index.len();
     report.records = replay.records;
     Ok(RecoveredStore {
         index,
@@ -111,7 +129,7 @@ pub(super) fn recover(
             next: Lsn(replay.last.0 + 1),
             last: replay.last,
             checkpointed: replay.checkpoint,
-            checkpoint_bytes: checkpoint_bytes.unwrap_or(0),
+            checkpoint_bytes,
             replayed_bytes: replay.bytes,
             unchecked: inventory.unchecked,
             free: inventory.free,
@@ -194,7 +212,14 @@ fn replay_segments(
         index.segments.insert(sequence, segment);
         tail = Some((Arc::clone(&found.file), end));
     }
+    replay.flush(index);
     Ok((tail, dropped))
+}
+
+/// Whether a segment of the checkpoint is gone, although no header says that it was freed.
+fn has_lost_segment(inventory: &Inventory, known: &SegmentTable) -> bool {
+    let mut all = known.iter();
+    all.any(|(sequence, it)| !inventory.used.contains_key(sequence) && !inventory.headed.contains(&it.slot))
 }
 
 /// Whether this start found damage that may have destroyed a mutation. A rotten block is known
@@ -238,17 +263,36 @@ fn sync_from(index: &Index, from: Sequence) -> Result<(), StoreError> {
     Ok(())
 }
 
+struct Loaded {
+    checkpoint: Checkpoint,
+    bytes: u64,
+    shards: Shards,
+    marked: MarkedChunks,
+}
+
 fn load_checkpoint(
     disk: &dyn Disk,
     geometry: &Geometry,
     index: &mut Index,
     report: &mut RecoveryReport,
-) -> Result<Option<(Checkpoint, u64)>, StoreError> {
-    let found = match checkpoint::read(disk, &mut |chain, chunk, entry| index.restore(chain, chunk, entry)) {
+) -> Result<Option<Loaded>, StoreError> {
+    let read = match checkpoint::read(disk, &mut |place, row| index.restore(place, row)) {
         Ok(found) => found.filter(|(it, _)| (it.header.cluster, it.header.node) == (geometry.cluster, geometry.node)),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(StoreError::io("reading the checkpoint", error)),
     };
+    let mut found = None;
+    if let Some((mut checkpoint, bytes)) = read {
+        index.on_disk = std::mem::take(&mut checkpoint.manifest.tally);
+        let opened = Shards::open(disk, &checkpoint.manifest.shards);
+        let opened = opened.map_err(|error| StoreError::io("opening the shards of the index", error))?;
+        found = opened.map(|(shards, marked)| Loaded {
+            checkpoint,
+            bytes,
+            shards,
+            marked,
+        });
+    }
     report.from_checkpoint = found.is_some();
     if found.is_none() {
         *index = Index::default();
@@ -291,14 +335,29 @@ fn erase(
     Ok(())
 }
 
-/// Counts the live data, and reports the chunks that lost records, either in the middle or with a
-/// whole segment.
-fn check_extents(index: &mut Index, report: &mut RecoveryReport) {
-    let lost = index.recount();
+/// Reports the chunks that lost records, either in the middle or with a whole segment. The shards
+/// are read only if there is a sign of new damage.
+fn check_extents(
+    disk: &dyn Disk,
+    index: &mut Index,
+    report: &mut RecoveryReport,
+    (mut lost, known_lost): (Vec<ChunkId>, &HashSet<ChunkId>),
+    is_suspect: bool,
+) -> Result<(), StoreError> {
     let incomplete: Vec<ChunkId> = index.incomplete().collect();
+    if is_suspect || lost.iter().chain(&incomplete).any(|chunk| !known_lost.contains(chunk)) {
+        lost.extend(index.check_shards());
+        lost.sort_unstable();
+        lost.dedup();
+    }
     let reported: HashSet<ChunkId> = report.rot.iter().filter_map(|rot| rot.chunk).collect();
     for chunk in &lost {
-        set_health(index, *chunk, Health::Incomplete);
+        index.worsen(*chunk, Health::Incomplete);
+    }
+    match index.chunks.shards.fault.get() {
+        Some(fault) if fault.condemned => return Err(condemn(disk, fault.reason.clone())),
+        Some(fault) => return Err(fault.error()),
+        None => {}
     }
     for chunk in lost
         .into_iter()
@@ -313,4 +372,5 @@ fn check_extents(index: &mut Index, report: &mut RecoveryReport) {
             detail: "a record of this chunk is lost".into(),
         });
     }
+    Ok(())
 }

@@ -1,23 +1,19 @@
-//! The chunks of the index, in as little memory as a node with many millions of small files needs.
-//! Pure.
+//! The rows of the index that are in memory. Pure.
 //!
 //! An entry is kept [packed](super::packed), and is decoded for each use. Only large entries that
 //! were changed lately stay decoded, because more writes are likely to follow.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Bound;
+use std::sync::Arc;
 
-use dfs_common::{ChainId, ChunkId, ChunkIndex, ChunkVersion, DataId, RequestId, SessionId};
+use dfs_common::{ChainId, ChunkId, ChunkIndex, DataId, SessionId};
 use hashbrown::HashTable;
 
-use super::entry::{Entry, Head, Health};
-use super::format::Reader;
-use super::packed::{pack, unpack};
-
-/// A chunk with more extents, pins and remembered requests is worth keeping decoded.
-const SMALL_PARTS_MAX: usize = 12;
+use super::entry::Entry;
+use super::places::{Place, Places};
+use super::rows::{Row, StoredEntry, is_small};
 
 /// Entries that stay decoded. If every block has its own extent, they take 90 MiB.
 const DECODED_MAX: usize = 2_048;
@@ -27,7 +23,7 @@ const DECODED_MAX: usize = 2_048;
 struct Key([u32; 6]);
 
 impl Key {
-    const fn new(chain: ChainId, ChunkId { data, index }: ChunkId) -> Self {
+    const fn new((chain, ChunkId { data, index }): Place) -> Self {
         let (origin, number) = (data.origin.0, data.number);
         Self([
             chain.0,
@@ -39,7 +35,7 @@ impl Key {
         ])
     }
 
-    fn parts(self) -> (ChainId, ChunkId) {
+    fn parts(self) -> Place {
         let wide = |at: usize| u64::from(self.0[at]) << 32 | u64::from(self.0[at + 1]);
         let (origin, number) = (SessionId(wide(1)), wide(3));
         (
@@ -49,77 +45,17 @@ impl Key {
     }
 }
 
-/// An entry as the table keeps it.
-#[derive(Debug)]
-pub(super) enum StoredEntry {
-    Packed(Box<[u8]>),
-    Whole(Box<Entry>),
-}
-
-impl From<&Entry> for StoredEntry {
-    fn from(entry: &Entry) -> Self {
-        Self::Packed(pack(entry)[..].into())
-    }
-}
-
-fn is_small(entry: &Entry) -> bool {
-    let parts = entry.pins.len() + entry.remembered.len() + entry.earlier.len();
-    parts <= SMALL_PARTS_MAX && entry.all_extents().nth(SMALL_PARTS_MAX - parts).is_none()
-}
-
-/// Only damaged memory does not decode. The chunk is then copied from another member.
-fn unreadable() -> Entry {
-    Entry {
-        health: Health::Incomplete,
-        ..Entry::default()
-    }
-}
-
-impl StoredEntry {
-    pub(super) fn entry(&self) -> Cow<'_, Entry> {
-        match self {
-            Self::Whole(entry) => Cow::Borrowed(entry),
-            Self::Packed(bytes) => Cow::Owned(unpack(bytes).unwrap_or_else(unreadable)),
-        }
-    }
-
-    pub(super) fn head(&self) -> Head {
-        match self {
-            Self::Whole(entry) => entry.head(),
-            Self::Packed(bytes) => Reader(bytes).head().unwrap_or_else(|| unreadable().head()),
-        }
-    }
-
-    /// Version that request `id` produced, if the chunk still remembers it.
-    pub(super) fn remembered(&self, id: RequestId) -> Option<ChunkVersion> {
-        let all = match self {
-            Self::Whole(entry) => Cow::Borrowed(&entry.remembered),
-            Self::Packed(bytes) => {
-                let mut reader = Reader(bytes);
-                let newest = reader.head()?.version;
-                Cow::Owned(reader.requests(newest)?)
-            }
-        };
-        all.iter().rev().find(|it| it.id == id).map(|it| it.version)
-    }
-
-    pub(super) fn packed(&self) -> Cow<'_, [u8]> {
-        match self {
-            Self::Whole(entry) => Cow::Owned(pack(entry)),
-            Self::Packed(bytes) => Cow::Borrowed(bytes),
-        }
-    }
-}
-
-/// Maps chunks to their entries, in the order of chain and id. A chunk is in one chain.
+/// Maps places to their rows. A chunk is in one chain, apart from rows that say it was dropped.
 #[derive(Default)]
 pub(super) struct Table {
-    chunks: BTreeMap<Key, StoredEntry>,
-    /// A hash and the chain of each chunk. `chunks` decides between those with the same hash.
+    rows: BTreeMap<Key, Row>,
+    /// A hash and the chain of each chunk that is not dropped. `rows` decides between those with the
+    /// same hash.
     chains: HashTable<(u32, ChainId)>,
     hasher: RandomState,
     /// Has every decoded entry, the oldest first.
     decoded: VecDeque<Key>,
+    weight_bytes: u64,
 }
 
 /// hashbrown uses the lowest and the highest bits.
@@ -127,84 +63,112 @@ fn widen(hash: u32) -> u64 {
     u64::from(hash).wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 
+const fn exists(row: &Row) -> bool {
+    !matches!(row, Row::Dropped)
+}
+
 impl Table {
     fn hash(&self, chunk: ChunkId) -> u32 {
         self.hasher.hash_one(chunk) as u32
     }
 
-    pub(super) fn find(&self, chunk: ChunkId) -> Option<(ChainId, &StoredEntry)> {
+    /// The entry or the patch of a chunk.
+    pub(super) fn find(&self, chunk: ChunkId) -> Option<(ChainId, &Row)> {
         let hash = self.hash(chunk);
         let mut candidates = self.chains.iter_hash(widen(hash)).filter(|known| known.0 == hash);
-        candidates.find_map(|&(_, chain)| Some((chain, self.chunks.get(&Key::new(chain, chunk))?)))
+        candidates.find_map(|&(_, chain)| Some((chain, self.get((chain, chunk)).filter(|row| exists(row))?)))
     }
 
-    /// Adds a chunk that is not in the table.
-    pub(super) fn insert(&mut self, chain: ChainId, chunk: ChunkId, entry: &Entry) {
-        let hash = self.hash(chunk);
-        if self.chunks.insert(Key::new(chain, chunk), entry.into()).is_none() {
+    pub(super) fn get(&self, place: Place) -> Option<&Row> {
+        self.rows.get(&Key::new(place))
+    }
+
+    /// Replaces or removes a row, and returns the old one.
+    pub(super) fn set(&mut self, place: Place, row: Option<Row>) -> Option<Row> {
+        let (key, is_there) = (Key::new(place), row.as_ref().is_some_and(exists));
+        self.weight_bytes += row.as_ref().map_or(0, Row::weight_bytes);
+        let old = match row {
+            Some(row) => self.rows.insert(key, row),
+            None => self.rows.remove(&key),
+        };
+        self.weight_bytes -= old.as_ref().map_or(0, Row::weight_bytes);
+        let (was_there, hash) = (old.as_ref().is_some_and(exists), self.hash(place.1));
+        if is_there && !was_there {
             self.chains
-                .insert_unique(widen(hash), (hash, chain), |known| widen(known.0));
-        }
-    }
-
-    pub(super) fn remove(&mut self, chunk: ChunkId) -> Option<(ChainId, StoredEntry)> {
-        let (hash, (chain, _)) = (self.hash(chunk), self.find(chunk)?);
-        if let Ok(found) = self.chains.find_entry(widen(hash), |&known| known == (hash, chain)) {
+                .insert_unique(widen(hash), (hash, place.0), |known| widen(known.0));
+        } else if was_there
+            && !is_there
+            && let Ok(found) = self.chains.find_entry(widen(hash), |&known| known == (hash, place.0))
+        {
             found.remove();
         }
-        Some((chain, self.chunks.remove(&Key::new(chain, chunk))?))
+        old
     }
 
-    /// Changes the entry of a chunk. `None`: there is none in this chain.
-    pub(super) fn edit<T>(
-        &mut self,
-        chain: ChainId,
-        chunk: ChunkId,
-        change: impl FnOnce(&mut Entry) -> T,
-    ) -> Option<T> {
-        let key = Key::new(chain, chunk);
-        let stored = self.chunks.get_mut(&key)?;
-        if let StoredEntry::Whole(entry) = stored {
-            return Some(change(entry));
-        }
-        let mut entry = stored.entry().into_owned();
-        let outcome = change(&mut entry);
-        if is_small(&entry) {
-            *stored = (&entry).into();
-            return Some(outcome);
-        }
-        *stored = StoredEntry::Whole(Box::new(entry));
-        self.decoded.push_back(key);
+    /// Changes an entry. `None`: this place has none in memory.
+    pub(super) fn edit<T>(&mut self, place: Place, change: impl FnOnce(&mut Entry) -> T) -> Option<T> {
+        let key = Key::new(place);
+        let (outcome, is_decoded_now) = self.change(key, |stored| {
+            if let StoredEntry::Whole(entry) = stored {
+                return (change(Arc::make_mut(entry)), false);
+            }
+            let mut entry = stored.entry().into_owned();
+            let (outcome, is_large) = (change(&mut entry), !is_small(&entry));
+            *stored = if is_large {
+                StoredEntry::Whole(entry.into())
+            } else {
+                (&entry).into()
+            };
+            (outcome, is_large)
+        })?;
+        self.decoded.extend(is_decoded_now.then_some(key));
         if self.decoded.len() > DECODED_MAX
-            && let Some(oldest) = self.decoded.pop_front().and_then(|key| self.chunks.get_mut(&key))
-            && let StoredEntry::Whole(entry) = oldest
+            && let Some(oldest) = self.decoded.pop_front()
         {
-            *oldest = (&**entry).into();
+            self.change(oldest, |stored| {
+                *stored = StoredEntry::Packed(stored.packed()[..].into());
+            });
         }
         Some(outcome)
     }
 
-    pub(super) fn len(&self) -> usize {
-        self.chunks.len()
+    fn change<T>(&mut self, key: Key, change: impl FnOnce(&mut StoredEntry) -> T) -> Option<T> {
+        let row = self.rows.get_mut(&key)?;
+        let before = row.weight_bytes();
+        let Row::Entry(stored) = row else { return None };
+        let outcome = change(stored);
+        self.weight_bytes = self.weight_bytes + row.weight_bytes() - before;
+        Some(outcome)
     }
 
-    pub(super) fn from(
-        &self,
-        from: Bound<(ChainId, ChunkId)>,
-    ) -> impl Iterator<Item = (ChainId, ChunkId, &StoredEntry)> {
-        let from = from.map(|(chain, chunk)| Key::new(chain, chunk));
-        self.chunks.range((from, Bound::Unbounded)).map(|(key, stored)| {
-            let (chain, chunk) = key.parts();
-            (chain, chunk, stored)
+    pub(super) const fn weight_bytes(&self) -> u64 {
+        self.weight_bytes
+    }
+
+    pub(super) fn rows(&self, places: Places) -> impl Iterator<Item = (Place, &Row)> {
+        let keys = (places.from.map(Key::new), Bound::Included(Key::new(places.to)));
+        self.rows.range(keys).map(|(key, row)| (key.parts(), row))
+    }
+
+    pub(super) fn entries(&self, places: Places) -> impl Iterator<Item = (Place, &StoredEntry)> {
+        self.rows(places).filter_map(|(place, row)| match row {
+            Row::Entry(stored) => Some((place, stored)),
+            Row::Patch(_) | Row::Dropped => None,
         })
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use dfs_common::ChunkVersion;
     use proptest::prelude::*;
 
     use super::*;
+    use crate::store::rows::SMALL_PARTS_MAX;
+
+    fn empty() -> Row {
+        Row::Entry((&Entry::default()).into())
+    }
 
     fn id((chain, origin, number, index): (u32, u64, u64, u32)) -> (ChainId, ChunkId) {
         let origin = SessionId(origin);
@@ -222,13 +186,17 @@ mod tests {
         let twins = chunks.find_map(|chunk| Some((hashes.insert(table.hash(chunk), chunk)?, chunk)));
         let (one, other) = twins.unwrap();
         for chains in [(ChainId(1), ChainId(1)), (ChainId(1), ChainId(2))] {
-            table.insert(chains.0, one, &Entry::default());
+            table.set((chains.0, one), Some(empty()));
             assert!(table.find(other).is_none());
-            table.insert(chains.1, other, &Entry::default());
-            assert_eq!(table.remove(one).unwrap().0, chains.0);
+            table.set((chains.1, other), Some(empty()));
+            assert_eq!(table.find(one).unwrap().0, chains.0);
+            table.set((chains.0, one), Some(Row::Dropped));
             assert!(table.find(one).is_none());
-            assert_eq!(table.remove(other).unwrap().0, chains.1);
+            assert_eq!(table.find(other).unwrap().0, chains.1);
+            table.set((chains.1, other), None);
             assert!(table.chains.is_empty());
+            table.set((chains.0, one), None);
+            assert_eq!(table.weight_bytes(), 0);
         }
     }
 
@@ -237,14 +205,16 @@ mod tests {
         let mut table = Table::default();
         let earlier = vec![ChunkVersion::NONE; SMALL_PARTS_MAX + 1];
         for number in 0..2 * DECODED_MAX as u64 {
-            let (chain, chunk) = id((1, 0, number, 0));
-            table.insert(chain, chunk, &Entry::default());
-            table.edit(chain, chunk, |entry| entry.earlier.clone_from(&earlier));
+            let place = id((1, 0, number, 0));
+            table.set(place, Some(empty()));
+            table.edit(place, |entry| entry.earlier.clone_from(&earlier));
         }
-        let all = || table.from(Bound::Unbounded).map(|(.., stored)| stored);
+        let all = || table.entries(Places::ALL).map(|(_, stored)| stored);
         let decoded = all().filter(|stored| matches!(stored, StoredEntry::Whole(_)));
         assert_eq!(decoded.count(), DECODED_MAX);
         assert!(all().all(|stored| stored.entry().earlier == earlier));
+        let weights = table.rows(Places::ALL).map(|(_, row)| row.weight_bytes());
+        assert_eq!(table.weight_bytes(), weights.sum::<u64>());
     }
 
     proptest! {
@@ -256,7 +226,7 @@ mod tests {
                 2 => (one.0, one.1, other.2, other.3),
                 _ => (one.0, one.1, one.2, other.3),
             };
-            let key = |parts| Key::new(id(parts).0, id(parts).1);
+            let key = |parts| Key::new(id(parts));
             prop_assert_eq!(key(one).parts(), id(one));
             prop_assert_eq!(key(one).cmp(&key(other)), id(one).cmp(&id(other)));
         }

@@ -4,12 +4,14 @@
 use std::io;
 use std::time::{Duration, Instant};
 
+use dfs_common::planted::{self, Bug};
 use dfs_common::{Backoff, Cause, DiskCall, Meaning, Scarce};
 use dfs_disk::meaning;
 
 use super::error::StoreError;
 use super::fault::{Fault, mark};
 use super::log::{Log, State};
+use super::shard_files::discard_index;
 
 /// Pauses before a write is repeated that lacked a resource.
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(200));
@@ -20,6 +22,28 @@ fn sleep(pause: Duration) {
 }
 
 impl Log {
+    /// A lookup that fails may hold any lock, so its fault is recorded only here.
+    pub(super) fn fault(&self) -> Option<Fault> {
+        if planted::is(Bug::PoisonIgnored) {
+            return None;
+        }
+        let mut state = self.lock();
+        let Some(fault) = self.index_fault.get().filter(|_| state.fault.is_none()) else {
+            return state.fault.clone();
+        };
+        self.end(&mut state, fault.clone());
+        drop(state);
+        self.mark_poisoned(fault);
+        if fault.condemned {
+            discard_index(self.disk());
+        }
+        Some(fault.clone())
+    }
+
+    pub(super) fn check_index(&self) -> Result<(), StoreError> {
+        self.index_fault.get().map_or(Ok(()), |fault| Err(fault.error()))
+    }
+
     /// Condemns the store, which accepts no more records. The first reason is kept.
     pub(super) fn poison(&self, doing: &str, error: io::Error) -> StoreError {
         let fault = self.poison_locked(&mut self.lock(), doing, error);

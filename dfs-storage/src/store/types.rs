@@ -31,13 +31,18 @@ pub struct StoreOptions {
     /// Id for a store that has to be created. It must be random, because the metadata group
     /// recognises an emptied disk by its new id.
     pub new_store: StoreId,
-    /// Upper bound of the total size of the segments.
+    /// Upper bound of the total size of the segments and the shards.
     pub capacity_bytes: u64,
     /// [`SEGMENT_SIZE_BYTES`], except in tests.
     pub segment_size_bytes: u32,
     /// Log bytes between two checkpoints, or more if those are large. They bound the time of a
     /// restart.
     pub checkpoint_interval_bytes: u64,
+    /// When the index takes about this much, it moves to shards on disk. This also bounds the size
+    /// of a checkpoint, and so the time of a start.
+    pub index_memory_bytes: u64,
+    /// A shard has up to twice this size.
+    pub shard_bytes: u64,
     /// A start reads about this many segment headers, and trusts the checkpoint for the others.
     pub headers_read_max: u32,
     /// How long the store waits for a resource that has run out (descriptors, memory) before it
@@ -58,6 +63,8 @@ impl StoreOptions {
             capacity_bytes,
             segment_size_bytes: SEGMENT_SIZE_BYTES,
             checkpoint_interval_bytes: 1 << 30,
+            index_memory_bytes: 768 << 20,
+            shard_bytes: 48 << 20,
             headers_read_max: 1_024,
             patience: Duration::from_secs(5),
             at_rest_after: Duration::from_secs(10),

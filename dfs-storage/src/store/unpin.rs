@@ -12,10 +12,11 @@ use dfs_common::{ChainId, ChunkId, ChunkVersion, DataId, LiveSnapshots};
 use super::entry::{Entry, Health};
 use super::index::IndexChange;
 use super::log::Draft;
+use super::places::Places;
 use super::types::Urgency;
 use super::{ChunkStore, StoreError};
 
-/// Chunks that are examined while the index is locked once.
+/// Chunks that one call examines.
 const BATCH_CHUNKS: usize = 256;
 const BATCH_EXTENTS: usize = 8_192;
 
@@ -28,9 +29,18 @@ impl ChunkStore {
     /// Visits a batch of the chunks that keep blocks, and returns the last. `None`: there are no
     /// more.
     fn visit_pinned(&self, after: Cursor, mut visit: impl FnMut(ChainId, ChunkId, &Entry)) -> Cursor {
-        let index = self.log.index.read();
+        let places: Vec<_> = {
+            let pinned = &self.log.index.read().pinned;
+            pinned
+                .range(Places::ALL.after(after))
+                .take(BATCH_CHUNKS)
+                .copied()
+                .collect()
+        };
         let (mut last, mut extents) = (None, 0);
-        for (chain, chunk, entry) in index.pinned_after(after).take(BATCH_CHUNKS) {
+        for (chain, chunk) in places {
+            let index = self.log.index_for(chunk);
+            let entry = index.get(chunk).unwrap_or_default();
             visit(chain, chunk, &entry);
             last = Some((chain, chunk));
             extents += entry.pins.iter().map(|pin| pin.kept.len()).sum::<usize>();
@@ -81,19 +91,16 @@ impl ChunkStore {
 
     /// The data that a batch of chunks says was written, and the chunk after which to go on.
     pub fn written(&self, query: WrittenQuery) -> (Vec<DataId>, Option<ChunkId>) {
-        let index = self.log.index.read();
-        let (mut data, mut next) = (Vec::new(), None);
-        for (at, (chunk, stored)) in index
-            .chain_after(query.chain, query.after)
-            .take(SEARCHED_CHUNKS)
-            .enumerate()
-        {
+        let places = Places::of_chain(query.chain).after(query.after.map(|it| (query.chain, it)));
+        let mut data = Vec::new();
+        let searched = self.log.collect(places, SEARCHED_CHUNKS, |(_, chunk), stored| {
             let entry = stored.entry();
             if entry.health == Health::Incomplete || entry.is_written(query.volume, query.since..query.until) {
                 data.push(chunk.data);
             }
-            next = (at + 1 == SEARCHED_CHUNKS).then_some(chunk);
-        }
+            Some(chunk)
+        });
+        let next = searched.get(SEARCHED_CHUNKS - 1).copied();
         data.dedup();
         (data, next)
     }

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use dfs_common::{ChainId, ChunkId, ClusterId, StorageId};
+use dfs_common::{ClusterId, StorageId};
 
-use crate::store::entry::Entry;
 use crate::store::format::{Lsn, Reader, Sequence, Writer};
 use crate::store::index::SegmentEnd;
+use crate::store::places::Place;
+use crate::store::rows::Row;
+use crate::store::shards::Manifest;
 
 pub(super) const MAGIC: [u8; 8] = *b"DFSCKPNT";
 
@@ -44,13 +46,15 @@ pub(in crate::store) struct Checkpoint {
     pub(in crate::store) segments: SegmentTable,
     /// Counts the checkpoints of a store. 0 in format 6.
     pub(in crate::store) number: u64,
+    /// Empty in format 6.
+    pub(in crate::store) manifest: Manifest,
     /// `Some` if a start need not read the headers of `segments`, nor those of these free slots;
     /// see [`crate::store::changed`].
     pub(in crate::store) free: Option<Vec<u32>>,
 }
 
-/// Receives the chunks of a checkpoint before its hash is verified.
-pub(in crate::store) type ChunkSink<'a> = &'a mut dyn FnMut(ChainId, ChunkId, &Entry);
+/// Receives the rows of a checkpoint before its hash is verified.
+pub(in crate::store) type ChunkSink<'a> = &'a mut dyn FnMut(Place, Row);
 
 impl Checkpoint {
     /// Encodes what both encodings have.
@@ -98,6 +102,7 @@ impl Checkpoint {
             header,
             segments,
             number: 0,
+            manifest: Manifest::default(),
             free: None,
         })
     }

@@ -1,4 +1,5 @@
-//! Checkpoint: a copy of the index in one file, so that a start replays only the end of the log.
+//! Checkpoint: the rows of the index and the names of its shards in one file, so that a start
+//! replays only the end of the log.
 //!
 //! A checkpoint is fuzzy: chunks are copied while the log continues, each with the LSN of its last
 //! record, and a replay skips the records that a chunk already includes. It replaces the previous

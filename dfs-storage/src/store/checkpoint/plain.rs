@@ -1,25 +1,32 @@
 //! The checkpoint of format 6. Its hash is in front, so it is built whole in memory.
 
-use dfs_common::{ChainId, ChunkId};
+use dfs_common::ChainId;
 
 use super::contents::{BATCH_CHUNKS, Checkpoint, ChunkSink, MAGIC};
 use crate::store::entry::Entry;
 use crate::store::format::{FILE_VERSION, Reader, Writer};
 use crate::store::index::Index;
+use crate::store::places::{Place, Places};
+use crate::store::rows::Row;
 
 /// Collects chunks a batch at a time.
 #[derive(Debug, Default)]
 pub(in crate::store) struct Chunks {
     body: Writer,
     count: u64,
-    last: Option<(ChainId, ChunkId)>,
+    last: Option<Place>,
 }
 
 impl Chunks {
     /// Copies the next batch. Returns whether there may be another one.
     pub(in crate::store) fn take(&mut self, index: &Index) -> bool {
         let mut taken = 0;
-        for (chain, chunk, stored) in index.after(self.last).take(BATCH_CHUNKS) {
+        for ((chain, chunk), stored) in index
+            .chunks
+            .table
+            .entries(Places::ALL.after(self.last))
+            .take(BATCH_CHUNKS)
+        {
             self.body.u32(chain.0);
             self.body.chunk(chunk);
             stored.entry().encode_placed(&mut self.body);
@@ -64,7 +71,7 @@ pub(in crate::store) fn decode(bytes: &[u8], sink: ChunkSink<'_>) -> Option<Chec
     let checkpoint = Checkpoint::decode(&mut reader)?;
     for _ in 0..reader.u64()? {
         let (chain, chunk) = (ChainId(reader.u32()?), reader.chunk()?);
-        sink(chain, chunk, &Entry::decode_placed(&mut reader)?);
+        sink((chain, chunk), Row::Entry((&Entry::decode_placed(&mut reader)?).into()));
     }
     reader.0.is_empty().then_some(checkpoint)
 }

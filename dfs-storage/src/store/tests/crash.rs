@@ -90,6 +90,7 @@ fn check(disk: &SimDisk, options: &StoreOptions, image: Image, history: &History
         let (store, report) = open_with(&again, options);
         assert_eq!(report.rot, [], "{what}, then {second:?}");
         assert_eq!(contents(&store), model, "{what}, then {second:?}");
+        check_counts(&store);
     }
     let rebuilt = after.image(Image::Power);
     let _ = dfs_disk::Disk::remove(&rebuilt, "checkpoint");
@@ -123,7 +124,7 @@ fn crash_everywhere(options: &StoreOptions, ops: &[Op], every: u64) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
     #[test]
     fn no_crash_loses_what_was_promised(

@@ -8,15 +8,18 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::*;
+use crate::store::change::{BlockChange, LoggedMutation};
 use crate::store::checkpoint::{self, CHECKPOINT_FILE, Checkpoint, framed, plain};
-use crate::store::entry::{Entry, Extent, Health, Pin};
+use crate::store::entry::{Extent, Health, Pin};
 use crate::store::format::{
     DATA_START, Kind, Lsn, RECORD_HEADER_BYTES, Reader, RecordHeader, SegmentHeader, SegmentState, Sequence,
     Superblock, Writer, header_checksum, payload_bytes,
 };
 use crate::store::index::{Index, SegmentEnd};
 use crate::store::packed::{pack, unpack};
+use crate::store::patch::Patch;
 use crate::store::scan::{list_chunks, scan};
+use crate::store::shards::{Manifest, Marks, Shard, ShardId, ShardWriter};
 
 const PLACE: (Sequence, u32) = (Sequence(9), 4096);
 
@@ -211,10 +214,14 @@ fn segments() {
 fn checkpoints() {
     let mut index = Index::default();
     for n in 0..3 {
-        index.restore(chain(n), chunk(n), &entry());
+        index.restore((chain(n), chunk(n)), row(&entry()));
     }
     let mut chunks = plain::Chunks::default();
     while chunks.take(&index) {}
+    index.restore((chain(3), chunk(3)), Row::Patch(patch().pack()));
+    index.restore((chain(4), chunk(4)), Row::Dropped);
+    let mut manifest = Manifest::default();
+    manifest.tally.count(&entry(), 1);
     let header = checkpoint::Header {
         cluster: ClusterId([0xab; 16]),
         node: StorageId(3),
@@ -235,13 +242,14 @@ fn checkpoints() {
         header,
         segments: [(Sequence(8), segment)].into(),
         number: 2,
+        manifest,
         free: Some(vec![4, 5]),
     };
     let load = |bytes: &[u8]| {
         let (disk, mut index) = (SimDisk::new(), Index::default());
         disk.replace(CHECKPOINT_FILE, &[bytes]).unwrap();
-        let found = checkpoint::read(&disk, &mut |chain, chunk, entry| index.restore(chain, chunk, entry));
-        index.recount();
+        let found = checkpoint::read(&disk, &mut |place, row| index.restore(place, row));
+        index.recount(Arc::default(), &Vec::new());
         found.unwrap().map(|(found, _)| (found, index.len()))
     };
     let mut encoder = framed::Encoder::new();
@@ -263,6 +271,69 @@ fn checkpoints() {
         }
     };
     decoder(&[sample], INDEX_MEMORY_BYTES, mend, load);
+}
+
+/// Has every kind of mutation, and every flag.
+pub(super) fn patch() -> Patch {
+    let write = |n: u64, blocks, last_length_bytes| {
+        BlockChange::Write(Extent {
+            sequence: Sequence(n / 2),
+            version: version(n),
+            offset: 4096 + 64 * n as u32,
+            first: BlockIndex(3),
+            record_blocks: blocks,
+            skip: 0,
+            blocks,
+            last_length_bytes,
+        })
+    };
+    let all = [
+        write(48, 1, 4096),
+        write(49, 2, 7),
+        BlockChange::Punch(1..4),
+        BlockChange::Remove,
+    ];
+    let mut patch = Patch::after(version(47));
+    patch
+        .mutations
+        .extend((48..).zip(all).map(|(n, blocks)| LoggedMutation {
+            lsn: Lsn(100 * n),
+            version: version(n),
+            origin: origin(n.min(50)),
+            blocks,
+        }));
+    patch
+}
+
+#[test]
+fn patches() {
+    let sample = patch().pack().to_vec();
+    assert_eq!(Patch::unpack(&sample), Some(patch()));
+    let apply = |bytes: &[u8]| Patch::unpack(bytes).map(|it| it.apply(Some(entry()), drop));
+    decoder(&[sample], INDEX_MEMORY_BYTES, |_: &mut [u8]| (), apply);
+}
+
+#[test]
+fn footers_of_shards() {
+    let mut writer = ShardWriter::new(1, chain(0), 100);
+    for n in 0..6 {
+        writer.push(chunk(n), &pack(&entry()), Marks::of(&entry()));
+    }
+    let (id, bytes) = writer.finish().unwrap();
+    let (pages, sample) = bytes.split_at(id.footer_at as usize);
+    let read = |footer: &[u8]| {
+        let (disk, footer_bytes, footer_sum) = (SimDisk::new(), footer.len() as u32, crc32c::crc32c(footer));
+        disk.replace(&id.name(), &[pages, footer]).unwrap();
+        let id = ShardId {
+            footer_bytes,
+            footer_sum,
+            ..id
+        };
+        let shard = Arc::new(Shard::open(&disk, id, &mut Vec::new()).ok()?);
+        Some(shard.first_page(Places::ALL)?.read().ok()?.len())
+    };
+    assert_eq!(read(sample), Some(2));
+    decoder(&[sample.to_vec()], INDEX_MEMORY_BYTES, |_: &mut [u8]| (), read);
 }
 
 /// Equal, small and huge numbers take different paths.

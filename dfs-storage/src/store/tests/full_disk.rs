@@ -1,54 +1,20 @@
 //! Measures starts, checkpoints and memory on a full simulated hard disk: `cargo xtask long disks`.
 //!
-//! What the disk has at first is made up: segments with a header and no records, and their index in
-//! a checkpoint. Everything afterwards is the store's own work. The time of a start is that of the
-//! disk plus that of the processor.
+//! What the disk has at first is [made up](super::made_up). Everything afterwards is the store's
+//! own work. The time of a start is that of the disk plus that of the processor.
 
 use std::time::{Duration, Instant};
 
-use dfs_disk::{Disk, DiskWork, HardDisk};
+use dfs_disk::{DiskWork, HardDisk};
 
+use super::made_up::{LARGE, RANDOM, SMALL, Shape, filled, mutation, place, scattered};
 use super::*;
-use crate::store::changed::ChangedSlots;
-use crate::store::checkpoint::{CHECKPOINT_FILE, Checkpoint, Header, SegmentEntry, framed};
-use crate::store::entry::{Entry, Extent};
-use crate::store::format::{
-    DATA_START, Lsn, SegmentHeader, SegmentState, Sequence, payload_bytes, record_length_bytes,
-};
-use crate::store::index::{Index, SegmentEnd};
-use crate::store::segments::segment_name;
-use crate::store::superblock::superblock;
+use crate::store::format::payload_bytes;
+use crate::store::layers::Layers;
 
 const GB: u64 = 1_000_000_000;
 const START_MAX: Duration = Duration::from_mins(2);
-
-/// How the disk was written.
-#[derive(Clone, Copy, Debug)]
-struct Shape {
-    name: &'static str,
-    write_blocks: u32,
-    chunk_writes: u64,
-    is_random: bool,
-}
-
-const fn files(name: &'static str, write_blocks: u32, chunk_writes: u64) -> Shape {
-    Shape {
-        name,
-        write_blocks,
-        chunk_writes,
-        is_random: false,
-    }
-}
-
-const LARGE: Shape = files("large files", 256, 4);
-const SMALL: Shape = files("files of 64 KiB", 16, 1);
-const RANDOM: Shape = Shape {
-    is_random: true,
-    ..files("random writes of 4 KiB", 1, 1_024)
-};
-
-/// A prime, so that its multiples visit every remainder.
-const STRIDE: u64 = 2_654_435_761;
+const MEMORY_MAX_BYTES: u64 = 2 << 30;
 
 struct Node {
     disk: HardDisk,
@@ -57,99 +23,31 @@ struct Node {
     /// Writes that have filled the disk, and all so far.
     filled: u64,
     writes: u64,
+    payload: Bytes,
 }
 
-fn place(number: u64) -> (ChainId, ChunkId) {
-    let data = DataId {
-        origin: SessionId(STRIDE * STRIDE),
-        number,
-    };
-    (ChainId(number as u32 % 48), ChunkId::new(data, ChunkIndex(0)))
+/// The version of a chunk that has a row in memory. This reads no page.
+fn version_of(chunks: &Layers, chunk: ChunkId) -> Option<ChunkVersion> {
+    match chunks.table.find(chunk)? {
+        (_, Row::Entry(stored)) => Some(stored.head().version),
+        (chain, _) => Some(chunks.patch((chain, chunk))?.version()),
+    }
 }
 
-fn mutation(n: u64) -> (Origin, ChunkVersion) {
-    let mut origin = origin(n);
-    (origin.id.session, origin.cut) = (SessionId(STRIDE * STRIDE), CutEpoch::NONE);
-    // As if versions were counted by chain, which makes them no shorter than real ones.
-    let (epoch, counter) = (Epoch(3), n / 48 + 1);
-    (origin, ChunkVersion { epoch, counter })
+fn options_for(bytes: u64) -> StoreOptions {
+    StoreOptions::new(ClusterId([7; 16]), StorageId(3), bytes + 100 * GB)
 }
 
 impl Node {
-    /// Leaves `room_bytes` for further writes.
-    fn filled(shape: Shape, options: StoreOptions, room_bytes: u64) -> Self {
-        let (disk, size, blocks) = (HardDisk::default(), options.segment_size_bytes, shape.write_blocks);
-        superblock(&disk, &options).unwrap();
-        let length = record_length_bytes(4 * blocks as usize, payload_bytes(blocks, 4096)) as u32;
-        let records = u64::from((size - DATA_START) / length);
-        let segments = (options.capacity_bytes - room_bytes) / u64::from(size);
-        let (mut index, writes) = (Index::default(), segments * records);
-        for number in 0..writes / shape.chunk_writes {
-            let mut entry = Entry::default();
-            for part in 0..shape.chunk_writes {
-                let mut n = number * shape.chunk_writes + part;
-                if shape.is_random {
-                    n = n * STRIDE % writes;
-                }
-                let (origin, version) = mutation(n);
-                entry.advance(origin, version);
-                (entry.lsn, entry.base) = (Lsn(n + 1), Sequence(n / records + 1));
-                entry.extents.push(Extent {
-                    sequence: entry.base,
-                    version,
-                    offset: DATA_START + (n % records) as u32 * length,
-                    first: BlockIndex(part as u32 * blocks),
-                    record_blocks: blocks as u16,
-                    skip: 0,
-                    blocks: blocks as u16,
-                    last_length_bytes: 4096,
-                });
-            }
-            index.restore(place(number).0, place(number).1, &entry);
-        }
-        let segment = |slot: u64| {
-            let (sequence, previous) = (Sequence(slot + 1), Lsn(slot * records));
-            let header = SegmentHeader {
-                cluster: options.cluster,
-                node: options.node,
-                slot: slot as u32,
-                state: SegmentState::Used,
-                sequence,
-                first: Lsn(previous.0 + 1),
-                previous,
-                durable: previous,
-            };
-            let file = disk.create(&segment_name(header.slot), size.into()).unwrap();
-            file.write_at(0, &[&header.encode()]).unwrap();
-            let (end, last) = (DATA_START + records as u32 * length, Lsn(previous.0 + records));
-            let (slot, sealed, rotten) = (header.slot, SegmentEnd { end, last }, false);
-            (sequence, SegmentEntry { slot, sealed, rotten })
-        };
-        let checkpoint = Checkpoint {
-            header: Header {
-                cluster: options.cluster,
-                node: options.node,
-                published: Lsn(writes),
-                durable: Lsn(writes),
-                replay_from: Sequence(segments + 1),
-                next_sequence: Sequence(segments + 1),
-            },
-            segments: (0..segments).map(segment).collect(),
-            number: 1,
-            free: Some(Vec::new()),
-        };
-        let mut encoder = framed::Encoder::new();
-        let mut pieces: Vec<_> = std::iter::from_fn(|| encoder.chunks(&index)).collect();
-        pieces.push(encoder.end(&checkpoint));
-        let mut pieces = pieces.into_iter().map(|piece| Ok(piece.into()));
-        disk.replace_from(CHECKPOINT_FILE, &mut pieces).unwrap();
-        ChangedSlots::load(&disk, None).unwrap().0.write(&disk).unwrap();
+    fn filled(shape: Shape, options: StoreOptions, bytes: u64) -> Self {
+        let (disk, writes) = filled(shape, &options, bytes);
         Self {
             disk,
             options,
             shape,
             filled: writes,
             writes,
+            payload: vec![0; payload_bytes(shape.write_blocks, 4096)].into(),
         }
     }
 
@@ -168,55 +66,71 @@ impl Node {
         (store, start)
     }
 
-    /// Writes until a checkpoint is due. Returns the last chunk with its version.
-    fn write(&mut self, store: &ChunkStore) -> (ChunkId, ChunkVersion) {
+    /// Does the next write, after `prepare`. Returns its chunk and version.
+    fn write(&mut self, store: &ChunkStore, prepare: impl FnOnce((ChainId, ChunkId))) -> (ChunkId, ChunkVersion) {
         let (blocks, chunk_writes) = (self.shape.write_blocks, self.shape.chunk_writes);
-        let payload = Bytes::from(vec![0; payload_bytes(blocks, 4096)]);
-        loop {
-            let mut n = self.writes;
-            let (origin, version) = mutation(n);
-            if self.shape.is_random {
-                n = n * STRIDE % self.filled;
+        let (mut n, (origin, version)) = (self.writes, mutation(self.writes));
+        if self.shape.is_random {
+            n = scattered(n, self.filled / chunk_writes * chunk_writes);
+        }
+        let write = Mutation::Write {
+            first: BlockIndex((n % chunk_writes) as u32 * blocks),
+            blocks,
+            last_length_bytes: 4096,
+            conditions: Vec::new(),
+        };
+        let (chain, chunk) = place(n / chunk_writes);
+        prepare((chain, chunk));
+        store
+            .apply(chain, chunk, version, origin, &write, &self.payload)
+            .unwrap();
+        self.writes += 1;
+        (chunk, version)
+    }
+
+    /// Leaves the disk as a crash at the worst moment would: with the most log after the
+    /// checkpoint, and the most changed slots. Returns the last write.
+    fn crash(&mut self) -> (ChunkId, ChunkVersion) {
+        let (store, _) = self.start();
+        // The pages are made up. A record needs only the version of its chunk.
+        let known = std::mem::take(&mut store.log.index.write().chunks);
+        let stand_in = |place: (ChainId, ChunkId)| {
+            let chunks = &mut store.log.index.write().chunks;
+            if let Some(version) = version_of(chunks, place.1).or_else(|| version_of(&known, place.1)) {
+                chunks.put(
+                    place,
+                    &Entry {
+                        version,
+                        ..Entry::default()
+                    },
+                );
             }
-            let write = Mutation::Write {
-                first: BlockIndex((n % chunk_writes) as u32 * blocks),
-                blocks,
-                last_length_bytes: 4096,
-                conditions: Vec::new(),
-            };
-            let (chain, chunk) = place(n / chunk_writes);
-            store.apply(chain, chunk, version, origin, &write, &payload).unwrap();
-            self.writes += 1;
+        };
+        loop {
+            let last = self.write(&store, stand_in);
             if store.log.is_checkpoint_due(&store.log.lock()) {
                 store.sync().unwrap();
-                return (chunk, version);
+                let mut changed = store.log.changed_slots.lock();
+                changed.admit(&self.disk, 0, 1..self.options.headers_read_max).unwrap();
+                return last;
             }
         }
     }
 
     fn measure(mut self) -> Figures {
-        let (store, _) = self.start();
-        self.write(&store);
-        assert!(store.maintain(&|_| Some(Duration::ZERO)).unwrap().checkpointed);
-        let cycle = self.disk.take_work();
-        // The worst moment for a crash: the most log, and the most changed slots.
-        let (chunk, version) = self.write(&store);
-        let admitted = store
-            .log
-            .changed_slots
-            .lock()
-            .admit(&self.disk, 0, 1..self.options.headers_read_max);
-        admitted.unwrap();
-        drop(store);
+        let (chunk, version) = self.crash();
         let (store, after_crash) = self.start();
-        assert_eq!(store.version(chunk), version);
+        assert_eq!(version_of(&store.log.index.read().chunks, chunk), Some(version));
+        let logged_bytes = store.log.lock().since_checkpoint_bytes;
         store.close().unwrap();
+        let (checkpoint_bytes, shard_bytes) = (self.disk.take_work().replaced_bytes, store.shard_bytes());
         let chunks = store.usage().chunks;
         drop(store);
         Figures {
             chunks,
-            checkpoint_bytes: cycle.replaced_bytes,
-            checkpoint_percent: 100.0 * cycle.replaced_bytes as f64 / cycle.written_bytes as f64,
+            checkpoint_bytes,
+            shard_bytes,
+            checkpoint_percent: 100.0 * checkpoint_bytes as f64 / logged_bytes as f64,
             after_crash,
             after_stop: self.start().1,
         }
@@ -245,6 +159,7 @@ impl std::fmt::Display for Start {
 struct Figures {
     chunks: u64,
     checkpoint_bytes: u64,
+    shard_bytes: u64,
     checkpoint_percent: f64,
     after_crash: Start,
     after_stop: Start,
@@ -264,7 +179,7 @@ fn starts_and_checkpoints_of_a_full_disk_are_cheap() {
             headers_read_max: 16,
             ..StoreOptions::new(ClusterId([7; 16]), StorageId(3), gigabytes * GB)
         };
-        let node = Node::filled(shape, options, GB / 4);
+        let node = Node::filled(shape, options, gigabytes * GB - GB / 4);
         let (writes, found) = (node.filled, node.measure());
         assert!(found.checkpoint_percent <= 10.0, "{shape:?}: {found:?}");
         assert!(
@@ -277,22 +192,81 @@ fn starts_and_checkpoints_of_a_full_disk_are_cheap() {
     }
 }
 
+/// The limits of the index are a thousandth of the real ones.
+fn scaled_down(options: &StoreOptions) -> StoreOptions {
+    StoreOptions {
+        checkpoint_interval_bytes: options.checkpoint_interval_bytes / 1_000,
+        index_memory_bytes: options.index_memory_bytes / 1_000,
+        // Pages must still have several entries.
+        shard_bytes: options.shard_bytes / 250,
+        ..options.clone()
+    }
+}
+
+#[test]
+fn the_memory_of_a_start_does_not_grow_with_the_shards() {
+    for shape in [SMALL, RANDOM] {
+        let options = StoreOptions {
+            segment_size_bytes: 8 << 20,
+            ..scaled_down(&options_for(16 * GB))
+        };
+        let found = Node::filled(shape, options, 16 * GB).measure();
+        assert!(found.shard_bytes > 12 << 20, "{shape:?}: {found:?}");
+        // One segment is in memory too.
+        assert!(found.after_stop.memory_bytes < 12 << 20, "{shape:?}: {found:?}");
+    }
+}
+
+/// What checkpoints and what merges add to the log, in percent, under a load that has gone on for
+/// long. This takes real pages, so disk and limits are a thousandth of the real ones.
+fn upkeep_percent(shape: Shape, bytes: u64) -> [f64; 2] {
+    let mut node = Node::filled(shape, options_for(bytes), bytes / 1_000);
+    node.options = scaled_down(&node.options);
+    let (store, _) = node.start();
+    while store.log.merge(false).unwrap() {}
+    store.close().unwrap();
+    let mut cycle = || {
+        let (before, mut added) = (store.log.lock().appended_bytes, [0, 0]);
+        while store.log.lock().appended_bytes - before < GB {
+            node.write(&store, |_| ());
+            node.disk.take_work();
+            while store.log.merge(false).unwrap() {}
+            added[1] += node.disk.take_work().replaced_bytes;
+            if store.log.is_checkpoint_due(&store.log.lock()) {
+                store.close().unwrap();
+                added[0] += node.disk.take_work().replaced_bytes;
+            }
+        }
+        added.map(|bytes| 100.0 * bytes as f64 / GB as f64)
+    };
+    cycle();
+    cycle()
+}
+
 fn at_full_size() {
-    let sizes = [(LARGE, 16_000), (SMALL, 1_000), (RANDOM, 250)];
-    let tenth_and_whole = sizes.map(|(shape, gigabytes)| [(shape, gigabytes / 10), (shape, gigabytes)]);
+    let tenth_and_whole = [LARGE, SMALL, RANDOM].map(|shape| [(shape, 1_600), (shape, 16_000)]);
     let mut is_met = true;
-    for (shape, gigabytes) in tenth_and_whole.concat() {
-        let room_bytes = 32 * GB;
-        let options = StoreOptions::new(ClusterId([7; 16]), StorageId(3), gigabytes * GB + room_bytes);
-        let found = Node::filled(shape, options, room_bytes).measure();
+    // The last is the largest such index that is all in memory.
+    for (shape, gigabytes) in tenth_and_whole.concat().into_iter().chain([(RANDOM, 330)]) {
+        let found = Node::filled(shape, options_for(gigabytes * GB), gigabytes * GB).measure();
         println!("{gigabytes} GB of {}, {} chunks", shape.name, found.chunks);
         let (size, percent) = (found.checkpoint_bytes >> 20, found.checkpoint_percent);
         println!("  a checkpoint has {size} MiB, and adds {percent:.1} %");
-        println!(
-            "  after a stop:  {}\n  after a crash: {}",
-            found.after_stop, found.after_crash
-        );
-        is_met &= percent <= 10.0 && found.after_crash.work.time() + found.after_crash.processor <= START_MAX;
+        if found.shard_bytes > 0 {
+            let ([checkpoints, merges], size) = (upkeep_percent(shape, gigabytes * GB), found.shard_bytes >> 20);
+            println!(
+                "  shards have {size} MiB; at a thousandth, checkpoints add {checkpoints:.1} % and merges {merges:.1} %"
+            );
+        }
+        let Figures {
+            after_stop,
+            after_crash,
+            ..
+        } = found;
+        println!("  after a stop:  {after_stop}\n  after a crash: {after_crash}");
+        is_met &= percent <= 10.0
+            && after_crash.work.time() + after_crash.processor <= START_MAX
+            && after_crash.memory_bytes <= MEMORY_MAX_BYTES;
     }
     assert!(is_met, "a target is missed");
 }

@@ -2,11 +2,12 @@
 
 use super::*;
 use crate::store::checkpoint::{self, Checkpoint, framed, plain};
-use crate::store::entry::{Entry, Extent};
+use crate::store::entry::Extent;
 use crate::store::format::{
     Kind, Lsn, Reader, RecordHeader, SegmentHeader, SegmentHeaderRead, SegmentState, Sequence, Superblock, Writer,
     block_checksum,
 };
+use crate::store::shards::{Manifest, Marks, ShardWriter};
 
 fn hex(bytes: &[u8]) -> String {
     bytes
@@ -155,6 +156,7 @@ fn checkpoint_header() {
         header,
         segments: checkpoint::SegmentTable::new(),
         number: 0,
+        manifest: Manifest::default(),
         free: None,
     };
     let bytes = plain::encode(&checkpoint, plain::Chunks::default()).concat();
@@ -166,11 +168,11 @@ fn checkpoint_header() {
             "000000000a00000000000000000000000000000000000000"
         )
     );
-    assert_eq!(plain::decode(&bytes, &mut |_, _, _| ()).as_ref(), Some(&checkpoint));
+    assert_eq!(plain::decode(&bytes, &mut |_, _| ()).as_ref(), Some(&checkpoint));
     (checkpoint.number, checkpoint.free) = (4, Some(vec![5]));
     let mut index = crate::store::index::Index::default();
     for n in [0, 2] {
-        index.restore(chain(n), chunk(n), &super::decoders::entry());
+        index.restore((chain(n), chunk(n)), row(&super::decoders::entry()));
     }
     let mut encoder = framed::Encoder::new();
     let bytes = [encoder.chunks(&index).unwrap(), encoder.end(&checkpoint)].concat();
@@ -180,9 +182,39 @@ fn checkpoint_header() {
             "444653434b504e540700000088000000030100000000000000000000000000000064000000003700023c000000000000",
             "00000000000000020a090110000001020200000101310333004012010201643100400402016431004002020164001702",
             "3700023c00000000000000000000000000020a0901100000010202000001013103330040120102016431004004020164",
-            "31004002020164000000000048000000abababababababababababababababab030000004d000000000000004e000000",
-            "0000000009000000000000000a00000000000000000000000400000000000000010000000500000048329b0c17d06ccd",
-            "42b0fa514918e837fd308cdf8cdb55389ebb4ecee313fe6c",
+            "3100400202016400000000004b000000abababababababababababababababab030000004d000000000000004e000000",
+            "0000000009000000000000000a000000000000000000000004000000000000000000000100000005000000f230eb224f",
+            "018bf8c499ef48c2874f1c58f3db1ba7a690881ac14cb900b76054",
+        )
+    );
+}
+
+#[test]
+fn shard_and_patch() {
+    let (mut writer, entry) = (ShardWriter::new(7, chain(0), 1), Entry::default());
+    let marks = Marks {
+        has_kept: true,
+        ..Marks::default()
+    };
+    writer.push(chunk(2), &row(&entry).encode().1, marks);
+    let (id, bytes) = writer.finish().unwrap();
+    let mut manifest = Manifest {
+        shards: vec![id],
+        ..Manifest::default()
+    };
+    manifest.tally.count(&super::decoders::entry(), 1);
+    let mut out = Writer(bytes);
+    manifest.encode(&mut out);
+    out.bytes(&super::decoders::patch().pack());
+    assert_eq!(
+        hex(&out.0),
+        concat!(
+            "0301000000000000000000000000000000640000000216000000000000000000000000000000000000000000002a166a",
+            "ce0100000001000000000000000000000064000000000000000200000001000000000000000000000064000000000000",
+            "000200000031000000010000000000000000000000640000000000000002000000020000000000020020000000000000",
+            "0020000000000000000018000010000000a0002000000000010000000000000000011040000000000800000000000000",
+            "00000107000000000000003100000091000000427f32630102000009bc0600012f18804b02090160b010000000063070",
+            "0331c80102010202c001000000007103020756c801020201020240000001010482c80102010000",
         )
     );
 }

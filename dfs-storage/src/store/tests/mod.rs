@@ -5,9 +5,11 @@ mod decoders;
 mod faults;
 mod full_disk;
 mod golden;
+mod made_up;
 mod oracle;
 mod rot;
 mod segments;
+mod shards;
 mod trust;
 
 use std::collections::BTreeMap;
@@ -22,6 +24,10 @@ use dfs_common::{
 };
 use dfs_disk::SimDisk;
 
+use super::entry::Entry;
+use super::places::Places;
+use super::rows::Row;
+use super::shards::Tally;
 use super::{
     ChunkRead, ChunkStore, DigestOf, REMEMBERED_REQUESTS, RecoveryReport, StoreError, StoreFormat, StoreOptions,
 };
@@ -46,13 +52,22 @@ fn trusting(segments: u64) -> StoreOptions {
     }
 }
 
-/// The three kinds of checkpoints.
+/// Options with which nearly all of the index is on disk, in shards of a few chunks.
+fn sharding(segments: u64) -> StoreOptions {
+    StoreOptions {
+        index_memory_bytes: 250,
+        shard_bytes: 400,
+        ..trusting(segments)
+    }
+}
+
+/// The four kinds of checkpoints.
 fn variants(segments: u64) -> Vec<StoreOptions> {
     let previous = StoreOptions {
         format: StoreFormat::Previous,
         ..trusting(segments)
     };
-    vec![options(segments), trusting(segments), previous]
+    vec![options(segments), trusting(segments), previous, sharding(segments)]
 }
 
 fn open(disk: &SimDisk, segments: u64) -> (ChunkStore, RecoveryReport) {
@@ -333,6 +348,40 @@ fn blocks_of(id: ChunkId, read: &ChunkRead) -> BTreeMap<u32, (ChunkVersion, u32)
     }
     assert!(rest.is_empty());
     out
+}
+
+fn row(entry: &Entry) -> Row {
+    Row::Entry(entry.into())
+}
+
+/// Settles the index, and checks its counts against its entries.
+fn check_counts(store: &ChunkStore) {
+    store.log.settle(Places::ALL, usize::MAX);
+    let all = store.log.collect(Places::ALL, usize::MAX, |place, it| {
+        Some((place, it.entry().into_owned()))
+    });
+    let (index, mut present, mut on_disk) = (store.log.index.read(), Tally::default(), Tally::default());
+    for (_, entry) in &all {
+        present.count(entry, 1);
+    }
+    for (sequence, segment) in &index.segments {
+        let expected = present.bytes.get(sequence).map_or(0, |it| it.cast_unsigned());
+        assert_eq!(segment.live_bytes, expected, "{sequence:?}");
+    }
+    assert_eq!(index.live_bytes().cast_signed(), present.bytes.values().sum::<i64>());
+    assert_eq!(index.live_chunks().cast_signed(), present.chunks);
+    let those = |is: fn(&Entry) -> bool| all.iter().filter(move |it| is(&it.1)).map(|it| &it.0);
+    assert!(index.gone.iter().eq(those(Entry::is_gone)) && index.pinned.iter().eq(those(Entry::has_kept)));
+    let mut rest = Places::ALL;
+    while let Some(page) = index.chunks.shards.first_page(rest) {
+        page.read()
+            .unwrap()
+            .iter()
+            .for_each(|(_, it)| on_disk.count(&it.entry(), 1));
+        rest = rest.after(Some(page.places.to));
+    }
+    on_disk.add(Tally::default());
+    assert_eq!(index.on_disk, on_disk);
 }
 
 /// Reads the store's contents into a model.

@@ -26,7 +26,7 @@ pub(super) fn op() -> impl Strategy<Value = Op> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 144, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 192, ..ProptestConfig::default() })]
 
     #[test]
     fn agrees_with_a_naive_model(
@@ -52,6 +52,7 @@ proptest! {
             }
         }
         prop_assert_eq!(&contents(&store), &model);
+        check_counts(&store);
         let live = model.values().filter(|chunk| !chunk.removed).count();
         prop_assert_eq!(store.usage().chunks, live as u64);
         let used = store.usage().used_bytes;
@@ -160,8 +161,14 @@ fn digests_do_not_depend_on_how_a_chunk_came_to_be() {
 
 #[test]
 fn threads_append_read_sync_and_compact_at_once() {
+    for options in [options(40), sharding(40)] {
+        run_threads(&options);
+    }
+}
+
+fn run_threads(options: &StoreOptions) {
     let disk = SimDisk::new();
-    let (store, _) = open(&disk, 40);
+    let (store, _) = open_with(&disk, options);
     let threads: Vec<_> = (0..6_u8)
         .map(|which| {
             let store = store.clone();
@@ -199,8 +206,9 @@ fn threads_append_read_sync_and_compact_at_once() {
         model.insert(which, part.remove(&which).unwrap());
     }
     assert_eq!(contents(&store), model);
+    check_counts(&store);
     drop(store);
-    let (store, report) = open(&disk, 40);
+    let (store, report) = open_with(&disk, options);
     assert_eq!(report.rot, []);
     assert_eq!(contents(&store), model);
 }
