@@ -100,14 +100,20 @@ impl OpenFiles {
         self.close_down_to(most_open());
     }
 
-    /// Closes synced files, the least recently used first, until no more than `most` are open or no
-    /// other can be closed.
+    /// Closes synced files, the least recently used first, until no more than `most` are open besides
+    /// those that are kept open, or no other can be closed.
     fn close_down_to(&self, most: usize) {
         let mut open = self.open.lock();
+        let is_kept = |weak: &&Weak<Segment>| weak.upgrade().is_some_and(|it| it.kept.load(Ordering::Acquire));
+        let kept = if most > 0 && open.len() > most {
+            open.iter().filter(is_kept).count()
+        } else {
+            0
+        };
         // Each file gets up to two more chances: one because it was used, one because it is not
         // synced.
         let mut looks = 2 * open.len();
-        while open.len() > most && looks > 0 {
+        while open.len() > most + kept && looks > 0 {
             looks -= 1;
             let Some(weak) = open.pop_front() else {
                 return;
@@ -251,6 +257,18 @@ mod tests {
         assert!(files.count() <= most);
         drop(segments);
         assert_eq!(files.count(), 0);
+    }
+
+    #[test]
+    fn files_that_are_kept_open_leave_the_others_their_room() {
+        let directory = tempfile::tempdir().unwrap();
+        let (files, most) = (Arc::new(OpenFiles::default()), most_open());
+        let all: Vec<_> = (0..most + 3)
+            .map(|number| make(directory.path(), &files, number))
+            .collect();
+        all[..most].iter().for_each(|it| it.keep_open().unwrap());
+        assert!(all[most..].iter().all(|it| read(it) == b"...."));
+        assert_eq!(files.count(), all.len());
     }
 
     #[test]

@@ -16,10 +16,6 @@ use super::types::StoreFormat;
 /// twelfth to what is written, and a start after a crash reads at most 13 times their size.
 const LOG_PER_CHECKPOINT: u64 = 12;
 
-/// A checkpoint is also due when the shards that wait for it to be removed take this many times the
-/// usual size of one. That fits into what a node leaves free on its disk.
-const OBSOLETE_SHARDS_MAX: u64 = 48;
-
 /// The point of the log at which a checkpoint begins.
 #[derive(Clone, Copy)]
 struct Beginning {
@@ -35,9 +31,7 @@ impl Log {
 
     pub(super) fn is_checkpoint_due(&self, state: &State) -> bool {
         let interval = (LOG_PER_CHECKPOINT * state.checkpoint_bytes).max(self.checkpoint_interval_bytes);
-        state.since_checkpoint_bytes >= interval
-            || self.changed_slots.lock().count() > self.headers_read_max as usize
-            || self.shard_files.lock().obsolete_bytes() > OBSOLETE_SHARDS_MAX * self.shard_bytes
+        state.since_checkpoint_bytes >= interval || self.changed_slots.lock().count() > self.headers_read_max as usize
     }
 
     /// From now on the store writes what only this release reads.
@@ -99,6 +93,7 @@ impl Log {
             Err(error) if meaning(DiskCall::Name, &error) != Meaning::Broken => {
                 tracing::warn!(%error, "no checkpoint could be made: the next start reads more of the log");
                 self.lock().since_checkpoint_bytes = 0;
+                self.shard_files.lock().checkpoints.pause();
                 self.changed_slots.lock().begin_checkpoint(std::iter::empty());
                 Ok(false)
             }
@@ -157,6 +152,10 @@ impl Log {
             };
             Some((sequence, entry))
         });
+        let later = index
+            .segments
+            .range(replay_from..)
+            .filter(|(sequence, _)| index.on_disk.bytes.contains_key(sequence));
         Ok(Checkpoint {
             header,
             segments: segments.collect(),
@@ -164,6 +163,7 @@ impl Log {
             manifest: Manifest {
                 shards: index.chunks.shards.all.iter().map(|it| it.id).collect(),
                 tally: index.on_disk.clone(),
+                later_slots: later.map(|(&sequence, it)| (sequence, it.file.slot)).collect(),
             },
             free: None,
         })

@@ -226,9 +226,8 @@ impl Index {
                 }
                 Row::Patch(bytes) => {
                     let patch = Patch::of(bytes);
-                    // A write that a later one has replaced may be in a segment that is gone.
-                    patch.written().for_each(|it| _ = count_missing(&it));
-                    patch.health == Health::Incomplete
+                    // Compaction replaces a patch before it frees the segment of one of its writes.
+                    patch.written().filter(&mut count_missing).count() > 0 || patch.health == Health::Incomplete
                 }
                 Row::Dropped => false,
             };
@@ -239,8 +238,7 @@ impl Index {
             segment.live_bytes = live[sequence];
         }
         (self.live_bytes, self.unsettled, self.chunks.shards) = (total, BTreeSet::from_iter(unsettled), shards);
-        let counts = |it: &&(Place, Marks)| matches!(self.chunks.table.get(it.0), None | Some(Row::Patch(_)));
-        marks.extend(marked.iter().filter(counts));
+        marks.extend(marked.iter().filter(|it| self.chunks.shows_shard(it.0)));
         (self.gone, self.pinned) = Default::default();
         for (place, marks) in marks {
             self.mark(place, marks);

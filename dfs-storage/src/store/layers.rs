@@ -55,6 +55,14 @@ pub(super) fn is_worth_a_patch(packed: &[u8], entry: &Entry) -> bool {
 }
 
 impl Layers {
+    pub(super) fn replace_shards(&mut self, shards: Shards) {
+        // Without shards, changes do not update it.
+        if shards.all.is_empty() {
+            self.recent.lock().clear();
+        }
+        self.shards = Arc::new(shards);
+    }
+
     /// Whether [`Self::find`] reads no page.
     pub(super) fn is_at_hand(&self, chunk: ChunkId) -> bool {
         self.shards.all.is_empty()
@@ -114,6 +122,11 @@ impl Layers {
         let may_be_on_disk = self.is_merging || self.shards.may_have(place);
         self.has_dropped |= may_be_on_disk;
         self.table.set(place, may_be_on_disk.then_some(Row::Dropped));
+    }
+
+    /// Whether the entry that a shard may have at this place still counts.
+    pub(super) fn shows_shard(&self, place: Place) -> bool {
+        matches!(self.table.get(place), None | Some(Row::Patch(_)))
     }
 
     pub(super) fn patch(&self, place: Place) -> Option<Patch> {

@@ -129,11 +129,10 @@ impl Log {
         };
         report.reclaimed_bytes += self.retire()?;
         let is_index_busy = self.settle(Places::ALL, SETTLED_PAGES) | self.merge(at_rest)?;
-        // A merge that has found no room may get it from the obsolete shards.
-        let frees_shards = {
-            let files = self.shard_files.lock();
-            !is_index_busy && !files.obsolete.is_empty() && (at_rest || files.not_before.is_some())
-        };
+        let frees_shards = self
+            .shard_files
+            .lock()
+            .wants_checkpoint(self.shard_bytes, at_rest && !is_index_busy);
         if due || frees_shards {
             self.write_checkpoint()?;
             report.checkpointed = true;

@@ -1,4 +1,4 @@
-//! Keeps the index within its memory: merges rows into [shards](super::shards), one shard at a time.
+//! Keeps the index within its memory: merges rows into [shards](super::shards), one at a time.
 //!
 //! A merge copies the rows, writes new shards, puts them in place of the old ones, and then removes
 //! the rows that have not changed meanwhile. The others still say what is true: a patch skips the
@@ -8,7 +8,6 @@
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use dfs_common::{ChainId, DiskCall, Meaning};
 use dfs_disk::{Disk, meaning};
@@ -26,9 +25,6 @@ const PAGE_MAX_BYTES: usize = 32 << 10;
 
 /// Rows that are visited while the index is locked once.
 const BATCH_ROWS: usize = 4_096;
-
-/// Pause after a shard could not be written.
-const RETRY_AFTER: Duration = Duration::from_mins(1);
 
 /// Rows that go into the same shards.
 struct Target {
@@ -108,16 +104,20 @@ impl Output<'_> {
 }
 
 impl Log {
-    /// Does one merge if the rows take too much memory, or, at rest, if a shard has many chunks that
-    /// were dropped. Returns whether it has. The caller has locked `maintenance`.
+    /// Does one merge if the rows take too much memory, or, at rest, if many chunks of a shard were
+    /// dropped. Returns whether it has. The caller has locked `maintenance`.
     pub(super) fn merge(&self, is_at_rest: bool) -> Result<bool, StoreError> {
+        self.merge_above(self.index_memory_bytes, is_at_rest)
+    }
+
+    pub(super) fn merge_above(&self, memory_bytes: u64, is_at_rest: bool) -> Result<bool, StoreError> {
         let (shards, is_over, has_dropped) = {
             let chunks = &self.index.read().chunks;
-            let is_over = chunks.table.weight_bytes() > self.index_memory_bytes;
+            let is_over = chunks.table.weight_bytes() > memory_bytes;
             (Arc::clone(&chunks.shards), is_over, chunks.has_dropped)
         };
         let is_due = is_over || (is_at_rest && has_dropped && !shards.all.is_empty());
-        let is_pausing = || self.shard_files.lock().not_before.is_some_and(|at| Instant::now() < at);
+        let is_pausing = || self.shard_files.lock().merges.is_pausing();
         if !is_due || self.lock().format == StoreFormat::Previous || is_pausing() {
             return Ok(false);
         }
@@ -139,7 +139,7 @@ impl Log {
             Ok(()) => Ok(true),
             Err(error) if meaning(DiskCall::Name, &error) != Meaning::Broken => {
                 tracing::warn!(%error, "the index cannot be moved to the disk, and takes more memory meanwhile");
-                self.shard_files.lock().not_before = Some(Instant::now() + RETRY_AFTER);
+                self.shard_files.lock().merges.pause();
                 Ok(false)
             }
             Err(error) => Err(self.poison("writing a shard of the index", error)),
@@ -224,7 +224,9 @@ impl Log {
         }
         {
             let mut index = self.index.write();
-            index.chunks.shards = Arc::new(old.replaced(target.shards.clone(), output.shards));
+            index
+                .chunks
+                .replace_shards(old.replaced(target.shards.clone(), output.shards));
             index.on_disk.add(output.tally);
         }
         let obsolete = old.all[target.shards.clone()].iter().map(|it| it.id);

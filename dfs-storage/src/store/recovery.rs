@@ -58,6 +58,7 @@ pub(super) fn recover(
     if loaded.is_none() {
         check_rebuildable(disk, &inventory.shard_files)?;
     }
+    let lacks_segment = checkpoint.is_some_and(|it| has_lost_segment(&inventory, it));
     let (mut replay, known, marked, checkpoint_bytes) = loaded
         .map(|it| {
             (
@@ -69,7 +70,10 @@ pub(super) fn recover(
         })
         .unwrap_or_default();
     // Losses that an earlier start has reported already.
-    let on_disk = marked.iter().filter(|it| it.1.is_incomplete).map(|it| it.0.1);
+    let on_disk = marked
+        .iter()
+        .filter(|it| it.1.is_incomplete && index.chunks.shows_shard(it.0))
+        .map(|it| it.0.1);
     let known_lost: HashSet<ChunkId> = index.incomplete().chain(on_disk).collect();
     inventory.durable = inventory.durable.max(replay.durable);
     inventory.next_sequence = inventory.next_sequence.max(replay.next_sequence);
@@ -86,7 +90,7 @@ pub(super) fn recover(
         &mut report,
     )?;
     let lost = index.recount(Arc::clone(&replay.shards), &marked);
-    let is_suspect = !report.rot.is_empty() || has_lost_segment(&inventory, &known);
+    let is_suspect = !report.rot.is_empty() || lacks_segment;
     check_extents(disk, &mut index, &mut report, (lost, &known_lost), is_suspect)?;
     remove_others(disk, std::mem::take(&mut inventory.shard_files), &replay.shards)
         .map_err(|error| StoreError::io("removing unused shards of the index", error))?;
@@ -217,9 +221,10 @@ fn replay_segments(
 }
 
 /// Whether a segment of the checkpoint is gone, although no header says that it was freed.
-fn has_lost_segment(inventory: &Inventory, known: &SegmentTable) -> bool {
-    let mut all = known.iter();
-    all.any(|(sequence, it)| !inventory.used.contains_key(sequence) && !inventory.headed.contains(&it.slot))
+fn has_lost_segment(inventory: &Inventory, checkpoint: &Checkpoint) -> bool {
+    let listed = checkpoint.segments.iter().map(|(&sequence, it)| (sequence, it.slot));
+    let mut all = listed.chain(checkpoint.manifest.later_slots.iter().copied());
+    all.any(|(sequence, slot)| !inventory.used.contains_key(&sequence) && !inventory.headed.contains(&slot))
 }
 
 /// Whether this start found damage that may have destroyed a mutation. A rotten block is known

@@ -49,8 +49,8 @@ impl Key {
 #[derive(Default)]
 pub(super) struct Table {
     rows: BTreeMap<Key, Row>,
-    /// A hash and the chain of each chunk that is not dropped. `rows` decides between those with the
-    /// same hash.
+    /// A hash and the chain of each chunk that is not dropped. `rows` decides between those with
+    /// the same hash.
     chains: HashTable<(u32, ChainId)>,
     hasher: RandomState,
     /// Has every decoded entry, the oldest first.

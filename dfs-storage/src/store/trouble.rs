@@ -11,7 +11,6 @@ use dfs_disk::meaning;
 use super::error::StoreError;
 use super::fault::{Fault, mark};
 use super::log::{Log, State};
-use super::shard_files::discard_index;
 
 /// Pauses before a write is repeated that lacked a resource.
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(200));
@@ -34,9 +33,6 @@ impl Log {
         self.end(&mut state, fault.clone());
         drop(state);
         self.mark_poisoned(fault);
-        if fault.condemned {
-            discard_index(self.disk());
-        }
         Some(fault.clone())
     }
 

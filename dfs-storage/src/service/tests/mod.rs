@@ -32,6 +32,7 @@ mod batches;
 mod chains;
 mod liars;
 mod refusals;
+mod shards;
 
 const CHAIN: ChainId = ChainId(1);
 

@@ -42,7 +42,7 @@ pub(super) fn remove_range(chain: &ChainInfo, chunk: ChunkId, session: SessionId
     }
 }
 
-fn read_at(chain: &ChainInfo, chunk: ChunkId, level: Level, session: u64) -> StorageRequest {
+pub(super) fn read_at(chain: &ChainInfo, chunk: ChunkId, level: Level, session: u64) -> StorageRequest {
     StorageRequest::Read {
         chain: CHAIN,
         epoch: chain.epoch,

@@ -5,7 +5,7 @@
 //! frame   length u32 | bytes
 //! ```
 //!
-//! The last frame has the header, the segments and the shards, because they are known only at the end.
+//! The last frame has the header, segments and shards, because they are known only at the end.
 
 use std::io;
 

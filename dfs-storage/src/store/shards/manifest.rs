@@ -38,6 +38,8 @@ pub(in crate::store) struct Manifest {
     pub(in crate::store) shards: Vec<ShardId>,
     /// Of all their entries, so that a start need not read them.
     pub(in crate::store) tally: Tally,
+    /// The segments that they need besides those that the checkpoint lists.
+    pub(in crate::store) later_slots: Vec<(Sequence, u32)>,
 }
 
 impl Manifest {
@@ -57,6 +59,11 @@ impl Manifest {
             out.number(sequence.0);
             out.number(bytes.cast_unsigned());
         }
+        out.number(self.later_slots.len() as u64);
+        for &(sequence, slot) in &self.later_slots {
+            out.number(sequence.0);
+            out.number(slot);
+        }
     }
 
     pub(in crate::store) fn decode(reader: &mut Reader<'_>) -> Option<Self> {
@@ -72,6 +79,12 @@ impl Manifest {
         let bytes = (0..reader.number::<u32>()?).map(|_| Some((Sequence(reader.number()?), reader.number()?)));
         let bytes = bytes.collect::<Option<_>>()?;
         let tally = Tally { bytes, chunks };
-        Some(Self { shards, tally })
+        let later_slots = (0..reader.number::<u32>()?).map(|_| Some((Sequence(reader.number()?), reader.number()?)));
+        let later_slots = later_slots.collect::<Option<_>>()?;
+        Some(Self {
+            shards,
+            tally,
+            later_slots,
+        })
     }
 }

@@ -80,7 +80,9 @@ impl Shards {
 
     pub(super) fn fail(&self, doing: &str, error: io::Error) {
         let condemned = meaning(DiskCall::Read, &error) == Meaning::Broken;
-        let reason = Cause::context(doing, error);
+        let advice = "; if it stays so, remove chunks/index-* before you trust the store";
+        let text = format!("{doing}: {error}{}", if condemned { advice } else { "" });
+        let reason = Cause::described(text, error);
         let _ = self.fault.set(Fault { reason, condemned });
     }
 

@@ -1,8 +1,8 @@
 //! Makes up the contents of a full simulated hard disk, without writing its data.
 //!
 //! Its segments have a header and no records. As much of their index as a store keeps in memory is
-//! in a checkpoint. The rest is in shards of the real size, whose pages are zeros: a start that read
-//! one would fail.
+//! in a checkpoint. The rest is in shards of the real size, whose pages are zeros: a start that
+//! read one would fail.
 
 use dfs_disk::{Disk, HardDisk};
 

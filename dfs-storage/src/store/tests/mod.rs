@@ -350,6 +350,15 @@ fn blocks_of(id: ChunkId, read: &ChunkRead) -> BTreeMap<u32, (ChunkVersion, u32)
     out
 }
 
+impl ChunkStore {
+    /// For the tests of whole nodes.
+    pub(crate) fn move_index_to_disk(&self) {
+        self.finalize().unwrap();
+        let _one = self.log.maintenance.lock();
+        while self.log.merge_above(0, false).unwrap() {}
+    }
+}
+
 fn row(entry: &Entry) -> Row {
     Row::Entry(entry.into())
 }

@@ -33,6 +33,13 @@ fn shard_files(disk: &SimDisk) -> Vec<(String, usize)> {
     all
 }
 
+fn follow_advice(disk: &dyn Disk) {
+    let names = disk.list().unwrap().into_iter();
+    names
+        .filter(|it| ChunkStore::is_shard(it) || it == ChunkStore::FAULT_MARK)
+        .for_each(|it| disk.remove(&it).unwrap());
+}
+
 /// No row stays in memory.
 fn all_on_disk() -> StoreOptions {
     StoreOptions {
@@ -188,7 +195,7 @@ fn damage_to_any_byte_of_a_shard_is_noticed_and_the_log_still_has_everything() {
             assert!((0..12).all(|it| store.read(chunk(it), BlockIndex(0), 1).is_err()));
             assert!(step(&store, &mut Model::new(), &write(0, 0), 500).is_err() && store.close().is_err());
             assert!(store.condemned().unwrap().contains(&name) && ChunkStore::poisoned(&disk).unwrap().is_some());
-            disk.remove(ChunkStore::FAULT_MARK).unwrap();
+            follow_advice(&disk);
             (store, condemned) = (open_with(&disk, &all_on_disk()).0, condemned + 1);
         } else {
             rebuilt += report.rebuilt.len();
@@ -265,7 +272,7 @@ fn an_index_that_is_too_large_for_the_memory_is_rebuilt_only_if_somebody_insists
     disk.create("index-00000001", 3 << 30).unwrap();
     disk.replace("checkpoint", &[b"damaged"]).unwrap();
     assert!(open().unwrap_err().to_string().contains("9 GiB of memory"));
-    disk.remove(ChunkStore::FAULT_MARK).unwrap();
+    follow_advice(&disk);
     open().unwrap();
 }
 
@@ -275,11 +282,76 @@ fn without_room_for_a_shard_the_rows_stay_in_memory() {
     step(&store, &mut model, &write(0, 1), 200).unwrap();
     let before = shard_files(&disk);
     disk.fail(dfs_disk::sim::Operation::Replace, 0, 28);
-    assert!(!store.log.merge(false).unwrap() && store.log.shard_files.lock().not_before.is_some());
+    assert!(!store.log.merge(false).unwrap() && store.log.shard_files.lock().merges.is_pausing());
     disk.heal();
     assert_eq!(
         (contents(&store), shard_files(&disk), store.fault()),
         (model, before, None)
     );
     check_counts(&store);
+}
+
+#[test]
+fn a_chunk_that_was_missing_before_the_last_shard_went_is_found_in_the_next() {
+    let (_disk, store, mut model) = filled();
+    for which in 0..12 {
+        step(&store, &mut model, &Op::Drop { chunk: which }, 0).unwrap();
+        assert_eq!(store.version(chunk(which)), ChunkVersion::NONE);
+    }
+    while maintain(&store) {}
+    assert!(!store.has_shards());
+    step(&store, &mut model, &write(0, 0), 200).unwrap();
+    while maintain(&store) {}
+    assert!(store.has_shards() && contents(&store) == model);
+}
+
+#[test]
+fn compaction_goes_on_while_no_checkpoint_can_remove_the_obsolete_shards() {
+    let (disk, store, mut model) = filled();
+    step(&store, &mut model, &write(0, 0), 200).unwrap();
+    assert!(store.log.merge(false).unwrap());
+    disk.fail(dfs_disk::sim::Operation::Replace, 0, 28);
+    let large = Op::Write {
+        chunk: 1,
+        first: 0,
+        blocks: 8,
+        last: 4096,
+    };
+    // Twice the capacity.
+    (201..1_000).for_each(|n| step(&store, &mut model, &large, n).unwrap());
+    assert_eq!(contents(&store), model);
+}
+
+#[test]
+fn the_loss_of_the_segment_that_was_last_at_the_checkpoint_is_noticed() {
+    for is_merged in [false, true] {
+        let (disk, store, mut model) = filled();
+        let mut n = 200;
+        let mut fill_segment = |chunk| {
+            let active = store.log.lock().active_sequence();
+            while store.log.lock().active_sequence() == active {
+                let large = Op::Write {
+                    chunk,
+                    first: 100 + 8 * (n as u32 - 200),
+                    blocks: 8,
+                    last: 4096,
+                };
+                step(&store, &mut model, &large, n).unwrap();
+                n += 1;
+            }
+        };
+        fill_segment(0);
+        while is_merged && store.log.merge(false).unwrap() {}
+        store.close().unwrap();
+        let slot = store.log.index.read().segments.values().last().unwrap().file.slot;
+        fill_segment(1);
+        store.sync().unwrap();
+        let disk = disk.image(Image::Power);
+        disk.remove(&segment_name(slot)).unwrap();
+        let (_, report) = open_with(&disk, &all_on_disk());
+        assert!(
+            report.rot.iter().any(|it| it.chunk == Some(chunk(0))),
+            "{is_merged}: {report:?}"
+        );
+    }
 }
