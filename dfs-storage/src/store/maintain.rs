@@ -21,6 +21,7 @@ use super::format::{DATA_START, Kind, SEGMENT_HEADER_BYTES, SegmentHeader, Segme
 use super::index::{IndexChange, SegmentEnd, SegmentFile};
 use super::log::{Draft, Log, State};
 use super::places::Places;
+use super::quiet::Slack;
 use super::read::read_extent;
 use super::scan::list_chunks;
 use super::segments::{FreeSegment, RESERVE_SEGMENTS, free_header, segment_name};
@@ -99,15 +100,6 @@ impl MovedExtent {
     }
 }
 
-/// How many dead bytes the store may keep before it is compacted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Slack {
-    /// Many, so that writes seldom have to share the disk with compaction.
-    InUse,
-    /// Fewer, because nobody writes.
-    AtRest,
-}
-
 impl Log {
     /// Does one step of maintenance; see [`super::ChunkStore::maintain`].
     pub(super) fn maintain(&self, pace: Pace<'_>) -> Result<MaintainReport, StoreError> {
@@ -128,11 +120,10 @@ impl Log {
             Slack::InUse
         };
         report.reclaimed_bytes += self.retire()?;
-        let is_index_busy = self.settle(Places::ALL, SETTLED_PAGES) | self.merge(at_rest)?;
-        let frees_shards = self
-            .shard_files
-            .lock()
-            .wants_checkpoint(self.shard_bytes, at_rest && !is_index_busy);
+        let of_shards = if at_rest { Slack::AtRest } else { Slack::InUse };
+        let is_index_busy = self.settle(Places::ALL, SETTLED_PAGES) | self.merge(of_shards)?;
+        let of_shards = if is_index_busy { Slack::InUse } else { of_shards };
+        let frees_shards = self.shard_files.lock().wants_checkpoint(self.shard_bytes, of_shards);
         if due || frees_shards {
             self.write_checkpoint()?;
             report.checkpointed = true;

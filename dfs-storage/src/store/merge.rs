@@ -16,6 +16,7 @@ use itertools::{EitherOrBoth, merge_join_by};
 use super::error::StoreError;
 use super::log::Log;
 use super::places::{Place, Places};
+use super::quiet::Slack;
 use super::rows::{Row, StoredEntry};
 use super::shards::{Marks, Shard, ShardWriter, Shards, Tally};
 use super::types::StoreFormat;
@@ -106,17 +107,17 @@ impl Output<'_> {
 impl Log {
     /// Does one merge if the rows take too much memory, or, at rest, if many chunks of a shard were
     /// dropped. Returns whether it has. The caller has locked `maintenance`.
-    pub(super) fn merge(&self, is_at_rest: bool) -> Result<bool, StoreError> {
-        self.merge_above(self.index_memory_bytes, is_at_rest)
+    pub(super) fn merge(&self, slack: Slack) -> Result<bool, StoreError> {
+        self.merge_above(self.index_memory_bytes, slack)
     }
 
-    pub(super) fn merge_above(&self, memory_bytes: u64, is_at_rest: bool) -> Result<bool, StoreError> {
+    pub(super) fn merge_above(&self, memory_bytes: u64, slack: Slack) -> Result<bool, StoreError> {
         let (shards, is_over, has_dropped) = {
             let chunks = &self.index.read().chunks;
             let is_over = chunks.table.weight_bytes() > memory_bytes;
             (Arc::clone(&chunks.shards), is_over, chunks.has_dropped)
         };
-        let is_due = is_over || (is_at_rest && has_dropped && !shards.all.is_empty());
+        let is_due = is_over || (slack == Slack::AtRest && has_dropped && !shards.all.is_empty());
         let is_pausing = || self.shard_files.lock().merges.is_pausing();
         if !is_due || self.lock().format == StoreFormat::Previous || is_pausing() {
             return Ok(false);

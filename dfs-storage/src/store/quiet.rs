@@ -2,6 +2,15 @@
 
 use std::time::{Duration, Instant};
 
+/// How much that is dead the store may keep, in the log and in shards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Slack {
+    /// Much, so that writes seldom have to share the disk with upkeep.
+    InUse,
+    /// Less, because nobody writes.
+    AtRest,
+}
+
 /// The current period of rest.
 #[derive(Debug)]
 pub(super) struct Quiet {

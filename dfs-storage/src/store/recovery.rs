@@ -59,28 +59,14 @@ pub(super) fn recover(
         check_rebuildable(disk, &inventory.shard_files)?;
     }
     let lacks_segment = checkpoint.is_some_and(|it| has_lost_segment(&inventory, it));
-    let (mut replay, known, marked, checkpoint_bytes) = loaded
-        .map(|it| {
-            (
-                Replay::after(&it.checkpoint.header, it.shards),
-                it.checkpoint.segments,
-                it.marked,
-                it.bytes,
-            )
-        })
-        .unwrap_or_default();
-    // Losses that an earlier start has reported already.
-    let on_disk = marked
-        .iter()
-        .filter(|it| it.1.is_incomplete && index.chunks.shows_shard(it.0))
-        .map(|it| it.0.1);
-    let known_lost: HashSet<ChunkId> = index.incomplete().chain(on_disk).collect();
+    let (mut replay, known, marked, checkpoint_bytes) = loaded.map(Loaded::into_parts).unwrap_or_default();
+    let known_lost = known_losses(&index, &marked);
     inventory.durable = inventory.durable.max(replay.durable);
     inventory.next_sequence = inventory.next_sequence.max(replay.next_sequence);
     heal_headers(&mut inventory, geometry, &mut report)?;
     let scans = find_durable_mark(&mut inventory, geometry, replay.from)?;
     replay.durable = inventory.durable;
-    let (mut tail, dropped) = replay_segments(
+    let (tail, dropped) = replay_segments(
         &inventory,
         geometry,
         &known,
@@ -89,9 +75,13 @@ pub(super) fn recover(
         &mut index,
         &mut report,
     )?;
-    let lost = index.recount(Arc::clone(&replay.shards), &marked);
-    let is_suspect = !report.rot.is_empty() || lacks_segment;
-    check_extents(disk, &mut index, &mut report, (lost, &known_lost), is_suspect)?;
+    let mut lost = index.recount(Arc::clone(&replay.shards), &marked);
+    let is_new = |chunk: ChunkId| !known_lost.contains(&chunk);
+    // The shards are read only if there is a sign of new damage.
+    if lacks_segment || !report.rot.is_empty() || lost.iter().copied().chain(index.incomplete()).any(is_new) {
+        lost.extend(index.check_shards());
+    }
+    report_losses(disk, &mut index, &mut report, lost)?;
     remove_others(disk, std::mem::take(&mut inventory.shard_files), &replay.shards)
         .map_err(|error| StoreError::io("removing unused shards of the index", error))?;
     if has_new_loss(&index, &report, &known_lost) {
@@ -110,18 +100,7 @@ pub(super) fn recover(
             file: Arc::clone(&file.file),
         });
     }
-    // Nothing more is appended to a damaged segment.
-    tail = tail.filter(|(file, _)| {
-        index
-            .segments
-            .get(&file.sequence)
-            .is_some_and(|segment| !segment.rotten)
-    });
-    if let Some((file, _)) = &tail
-        && let Some(segment) = index.segments.get_mut(&file.sequence)
-    {
-        segment.sealed = None;
-    }
+    let tail = tail.filter(|(file, _)| unseal(&mut index, file.sequence));
     sync_from(&index, replay.from)?;
     report.segments = index.segments.len() as u64;
     report.chunks = index.len();
@@ -146,6 +125,20 @@ pub(super) fn recover(
         checkpoint: replay.cut || !report.from_checkpoint || report.needs_resync() || is_distrusted,
         report,
     })
+}
+
+/// Losses that an earlier start has reported already.
+fn known_losses(index: &Index, marked: &MarkedChunks) -> HashSet<ChunkId> {
+    let on_disk = marked
+        .iter()
+        .filter(|it| it.1.is_incomplete && index.chunks.shows_shard(it.0));
+    index.incomplete().chain(on_disk.map(|it| it.0.1)).collect()
+}
+
+/// Lets the log continue in a segment, unless that is damaged.
+fn unseal(index: &mut Index, sequence: Sequence) -> bool {
+    let sound = index.segments.get_mut(&sequence).filter(|segment| !segment.rotten);
+    sound.map(|segment| segment.sealed = None).is_some()
 }
 
 /// Raises the durable mark to the highest one in any record: scans from the newest segment back
@@ -275,6 +268,13 @@ struct Loaded {
     marked: MarkedChunks,
 }
 
+impl Loaded {
+    fn into_parts(self) -> (Replay, SegmentTable, MarkedChunks, u64) {
+        let replay = Replay::after(&self.checkpoint.header, self.shards);
+        (replay, self.checkpoint.segments, self.marked, self.bytes)
+    }
+}
+
 fn load_checkpoint(
     disk: &dyn Disk,
     geometry: &Geometry,
@@ -340,21 +340,16 @@ fn erase(
     Ok(())
 }
 
-/// Reports the chunks that lost records, either in the middle or with a whole segment. The shards
-/// are read only if there is a sign of new damage.
-fn check_extents(
+/// Reports the chunks that lost records, either in the middle or with a whole segment.
+fn report_losses(
     disk: &dyn Disk,
     index: &mut Index,
     report: &mut RecoveryReport,
-    (mut lost, known_lost): (Vec<ChunkId>, &HashSet<ChunkId>),
-    is_suspect: bool,
+    mut lost: Vec<ChunkId>,
 ) -> Result<(), StoreError> {
-    let incomplete: Vec<ChunkId> = index.incomplete().collect();
-    if is_suspect || lost.iter().chain(&incomplete).any(|chunk| !known_lost.contains(chunk)) {
-        lost.extend(index.check_shards());
-        lost.sort_unstable();
-        lost.dedup();
-    }
+    lost.extend(index.incomplete());
+    lost.sort_unstable();
+    lost.dedup();
     let reported: HashSet<ChunkId> = report.rot.iter().filter_map(|rot| rot.chunk).collect();
     for chunk in &lost {
         index.worsen(*chunk, Health::Incomplete);
@@ -364,11 +359,7 @@ fn check_extents(
         Some(fault) => return Err(fault.error()),
         None => {}
     }
-    for chunk in lost
-        .into_iter()
-        .chain(incomplete)
-        .filter(|chunk| !reported.contains(chunk))
-    {
+    for chunk in lost.into_iter().filter(|chunk| !reported.contains(chunk)) {
         report.rot.push(Rot {
             file: String::new(),
             offset: 0,

@@ -8,6 +8,7 @@ use dfs_disk::Disk;
 
 use super::error::StoreError;
 use super::fault::mark;
+use super::quiet::Slack;
 use super::shards::{SHARD_PREFIX, ShardId, Shards};
 
 /// An index is rebuilt from the log in memory, where it takes up to three times its size.
@@ -60,9 +61,10 @@ impl ShardFiles {
 
     /// Whether a checkpoint should be written to remove the obsolete shards. A merge that has found
     /// no room may get it that way.
-    pub(super) fn wants_checkpoint(&self, shard_bytes: u64, is_idle: bool) -> bool {
-        let is_worth_it =
-            is_idle || self.merges.is_pausing() || self.obsolete_bytes() > OBSOLETE_SHARDS_MAX * shard_bytes;
+    pub(super) fn wants_checkpoint(&self, shard_bytes: u64, slack: Slack) -> bool {
+        let is_worth_it = slack == Slack::AtRest
+            || self.merges.is_pausing()
+            || self.obsolete_bytes() > OBSOLETE_SHARDS_MAX * shard_bytes;
         is_worth_it && !self.obsolete.is_empty() && !self.checkpoints.is_pausing()
     }
 

@@ -223,14 +223,14 @@ fn upkeep_percent(shape: Shape, bytes: u64) -> [f64; 2] {
     let mut node = Node::filled(shape, options_for(bytes), bytes / 1_000);
     node.options = scaled_down(&node.options);
     let (store, _) = node.start();
-    while store.log.merge(false).unwrap() {}
+    while store.log.merge(Slack::InUse).unwrap() {}
     store.close().unwrap();
     let mut cycle = || {
         let (before, mut added) = (store.log.lock().appended_bytes, [0, 0]);
         while store.log.lock().appended_bytes - before < GB {
             node.write(&store, |_| ());
             node.disk.take_work();
-            while store.log.merge(false).unwrap() {}
+            while store.log.merge(Slack::InUse).unwrap() {}
             added[1] += node.disk.take_work().replaced_bytes;
             if store.log.is_checkpoint_due(&store.log.lock()) {
                 store.close().unwrap();

@@ -26,6 +26,7 @@ use dfs_disk::SimDisk;
 
 use super::entry::Entry;
 use super::places::Places;
+use super::quiet::Slack;
 use super::rows::Row;
 use super::shards::Tally;
 use super::{
@@ -355,7 +356,7 @@ impl ChunkStore {
     pub(crate) fn move_index_to_disk(&self) {
         self.finalize().unwrap();
         let _one = self.log.maintenance.lock();
-        while self.log.merge_above(0, false).unwrap() {}
+        while self.log.merge_above(0, Slack::InUse).unwrap() {}
     }
 }
 

@@ -282,7 +282,7 @@ fn without_room_for_a_shard_the_rows_stay_in_memory() {
     step(&store, &mut model, &write(0, 1), 200).unwrap();
     let before = shard_files(&disk);
     disk.fail(dfs_disk::sim::Operation::Replace, 0, 28);
-    assert!(!store.log.merge(false).unwrap() && store.log.shard_files.lock().merges.is_pausing());
+    assert!(!store.log.merge(Slack::InUse).unwrap() && store.log.shard_files.lock().merges.is_pausing());
     disk.heal();
     assert_eq!(
         (contents(&store), shard_files(&disk), store.fault()),
@@ -309,7 +309,7 @@ fn a_chunk_that_was_missing_before_the_last_shard_went_is_found_in_the_next() {
 fn compaction_goes_on_while_no_checkpoint_can_remove_the_obsolete_shards() {
     let (disk, store, mut model) = filled();
     step(&store, &mut model, &write(0, 0), 200).unwrap();
-    assert!(store.log.merge(false).unwrap());
+    assert!(store.log.merge(Slack::InUse).unwrap());
     disk.fail(dfs_disk::sim::Operation::Replace, 0, 28);
     let large = Op::Write {
         chunk: 1,
@@ -341,7 +341,7 @@ fn the_loss_of_the_segment_that_was_last_at_the_checkpoint_is_noticed() {
             }
         };
         fill_segment(0);
-        while is_merged && store.log.merge(false).unwrap() {}
+        while is_merged && store.log.merge(Slack::InUse).unwrap() {}
         store.close().unwrap();
         let slot = store.log.index.read().segments.values().last().unwrap().file.slot;
         fill_segment(1);
