@@ -1,11 +1,12 @@
 //! Restores users, services, hosts, roles and groups, by their names. Their credentials belong to
-//! the old cluster, so each needs new ones.
+//! the old cluster, so each needs new ones. Removed ones are added and removed again: otherwise
+//! somebody would get their names and numbers, which files and access lists still have.
 
-use std::collections::{HashMap, HashSet, VecDeque};
+use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 
 use dfs_client::AdminClient;
 use dfs_common::wire::import::{IMPORTED_MAX, ImportedUser};
-use dfs_common::{ErrorCode, Principal, PrincipalChange, PrincipalKind, PrincipalName, Principals, Standing};
+use dfs_common::{ErrorCode, Principal, PrincipalChange, PrincipalKind, PrincipalName, Principals, Standing, User};
 
 use crate::error::{Error, Result};
 use crate::format::Manifest;
@@ -23,20 +24,19 @@ pub enum Principalship {
 fn of_roster(wanted: &Principals, present: &Principals, how: Principalship) -> [Vec<PrincipalChange>; 2] {
     let (mut first, mut last) = (Vec::new(), Vec::new());
     let differs = |before: Option<Standing>, standing| match before {
-        None => standing == Standing::Disabled,
+        None => standing != Standing::Enabled,
         Some(before) => how == Principalship::Mirror && before != standing && before != Standing::Removed,
     };
     for (name, &standing) in &wanted.roster.roles {
         let before = present.roster.roles.get(name).copied();
-        first.extend(
-            (before.is_none() && standing != Standing::Removed).then(|| PrincipalChange::AddRole(name.clone())),
-        );
+        first.extend(before.is_none().then(|| PrincipalChange::AddRole(name.clone())));
         last.extend(differs(before, standing).then(|| PrincipalChange::SetRole(name.clone(), standing)));
     }
     for (name, group) in &wanted.roster.groups {
         let before = present.roster.groups.get(name).map(|group| group.standing);
         first.extend(
-            (before.is_none() && group.standing != Standing::Removed)
+            before
+                .is_none()
                 .then(|| PrincipalChange::AddGroup(name.clone(), group.gid)),
         );
         last.extend(differs(before, group.standing).then(|| PrincipalChange::SetGroup(name.clone(), group.standing)));
@@ -84,7 +84,7 @@ fn find_clash(wanted: &Principals, present: &Principals, how: Principalship) -> 
     let names: HashSet<_> = wanted.iter().map(|it| (it.sort, it.name)).collect();
     let [of_backup, of_cluster] = [&wanted, &present].map(|all| all.iter().map(Holder::key).collect::<HashSet<_>>());
     let mut by_number: HashMap<_, Vec<&Holder<'_>>> = HashMap::new();
-    for it in wanted.iter().filter(is_live) {
+    for it in &wanted {
         by_number.entry((it.sort, it.number)).or_default().push(it);
     }
     present.iter().filter(is_live).find_map(|here| {
@@ -169,6 +169,7 @@ pub async fn restore_principals(
     }
     let [mut changes, last] = of_roster(wanted, &present, how);
     let by_name: HashMap<_, _> = present.all.iter().map(|it| (&it.user.name, it)).collect();
+    let mut removed = HashSet::new();
     for Principal {
         user, kind, standing, ..
     } in &wanted.all
@@ -176,10 +177,16 @@ pub async fn restore_principals(
         let mut user = user.clone();
         user.roles.retain(|role| wanted.roster.has_role(role));
         match (by_name.get(&user.name), *standing) {
-            (None, Standing::Removed) => {}
+            (None, Standing::Removed) => {
+                removed.insert(user.name.clone());
+                changes.push(PrincipalChange::Add(stripped(user), kind.clone()));
+            }
             (Some(found), _) if found.standing == Standing::Removed => {}
             (None, _) => changes.push(PrincipalChange::Add(user, kind.clone())),
-            (Some(found), Standing::Removed) if how == Principalship::Mirror => {
+            // An interrupted restore may have added it.
+            (Some(found), Standing::Removed)
+                if how == Principalship::Mirror || found.user == stripped(user.clone()) =>
+            {
                 changes.push(PrincipalChange::Remove(found.id, user.name));
             }
             (Some(found), _) if how == Principalship::Mirror && (&found.user, &found.kind) != (&user, kind) => {
@@ -195,6 +202,21 @@ pub async fn restore_principals(
             (Some(_), _) => {}
         }
     }
+    carry_out(admin, (changes, &removed, last), tally).await
+}
+
+/// A removed user as it is added, for a moment.
+fn stripped(mut user: User) -> User {
+    (user.roles, user.groups, user.disabled) = (BTreeSet::new(), Vec::new(), true);
+    user
+}
+
+/// `removed` are among those that `changes` adds. Returns how many others it has added.
+async fn carry_out(
+    admin: &AdminClient,
+    (changes, removed, last): (Vec<PrincipalChange>, &HashSet<PrincipalName>, Vec<PrincipalChange>),
+    tally: &Tally,
+) -> Result<usize> {
     // The last administrator can lose that role only after another has got it.
     let (mut added, mut refused, mut changes) = (0, Vec::new(), VecDeque::from(changes));
     while !changes.is_empty() {
@@ -204,6 +226,13 @@ pub async fn restore_principals(
             Ok(id) => added += usize::from(id.is_some()),
             Err(error) if error.is_local() => refused.push(change),
             Err(error) => return Err(error),
+        }
+    }
+    if !removed.is_empty() {
+        let all = admin.principals().await?.all.into_iter();
+        for it in all.filter(|it| removed.contains(&it.user.name) && it.user.disabled) {
+            refused.push(PrincipalChange::Remove(it.id, it.user.name));
+            added = added.saturating_sub(1);
         }
     }
     for change in refused.into_iter().chain(last) {

@@ -19,3 +19,8 @@ fn files_are_replaced_if_they_lack_holes_or_their_owner_cannot_read_them() {
 fn a_copy_in_another_cluster_is_not_opened_to_its_users() {
     with_standby("repeated-copies/strangers");
 }
+
+#[test]
+fn nobody_gets_the_name_or_the_number_of_one_who_was_removed_before_the_backup() {
+    with_standby("repeated-copies/removed");
+}
