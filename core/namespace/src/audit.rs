@@ -12,6 +12,7 @@ use dfs_common::wire::members::MemberEvent;
 use dfs_common::wire::namespace::{NamespaceChange, NamespaceOp, NamespaceRead, SetAccess, SetAttributes};
 use dfs_common::wire::removal::RemovalAction;
 use dfs_common::wire::snapshots::SnapshotChange;
+use dfs_common::wire::transaction::{Action, Atomic};
 use dfs_common::{
     Error, ErrorCode, InodeId, NodeName, PolicyChange, PrincipalChange, PrincipalKind, PrincipalName, SessionId,
     Snapshot, Timestamp, User, VolumeChange, VolumeLimits,
@@ -21,6 +22,8 @@ use crate::command::{CommandKind, Denial, HealthCommand, KeyCommand, Outcome};
 
 /// The detail of `set-audit` when finished writes stop being recorded.
 pub(crate) const WITHOUT_WRITES: &str = "without writes";
+
+const REFUSED_PATH_CHARS: usize = 200;
 
 /// Whether a request failed for lack of permission.
 #[must_use]
@@ -75,6 +78,30 @@ pub(crate) fn describe_change<'a>(
     (record.at, record.to) = (places.next(), places.next());
     record.detail = detail(op, answer);
     Some(record)
+}
+
+/// Makes the record of a refused transaction say what its first change of a name was. Only the
+/// beginning of that path is a place: the rest may not exist.
+pub(crate) fn name_refused_step<'a>(record: &mut Record<'a>, atomic: &'a Atomic) {
+    let mut steps = atomic.steps.iter().filter_map(|step| match step.action {
+        Action::Put { .. } => Some(("put", &step.path)),
+        Action::Remove | Action::RemoveIfThere | Action::Rmdir => Some(("remove", &step.path)),
+        Action::Rename { .. } => Some(("rename", &step.path)),
+        _ => None,
+    });
+    let Some((verb, path)) = steps.next().or_else(|| Some(("change", &atomic.steps.first()?.path))) else {
+        return;
+    };
+    match path.first() {
+        Some(name) => record.at = Some(RecordedPlace::new(atomic.root, name.as_bytes())),
+        None => record.inode = Some(atomic.root),
+    }
+    let names: Vec<_> = path
+        .iter()
+        .map(|name| String::from_utf8_lossy(name.as_bytes()))
+        .collect();
+    let shown: String = names.join("/").chars().take(REFUSED_PATH_CHARS).collect();
+    record.detail = format!("{verb} {shown}: {}", record.detail).into();
 }
 
 /// The word for an operation, and whether it is recorded when it succeeds.

@@ -218,6 +218,8 @@ pub(crate) struct Transaction<'t, 's, S: Rows + ?Sized> {
     pub(crate) hasher: &'t dyn NameHash,
     pub(crate) context: Context<'t>,
     pub(crate) route: Route,
+    /// What it removes is of no use to anybody.
+    pub(crate) skips_trash: bool,
 }
 
 impl<S: Rows + ?Sized> fmt::Debug for Transaction<'_, '_, S> {
@@ -241,6 +243,7 @@ impl<'t, 's, S: Rows + ?Sized> Transaction<'t, 's, S> {
             hasher,
             context,
             route: Route::Ordinary,
+            skips_trash: false,
         }
     }
 
@@ -450,7 +453,8 @@ impl<'t, 's, S: Rows + ?Sized> Transaction<'t, 's, S> {
     /// How long an inode that loses its last name stays in the trash. `None`: not at all.
     fn trash_until(&self, last: LastName<'_>, inode: InodeId, row: &InodeRow) -> OpResult<Option<Timestamp>> {
         let nanos = i64::from(last.keep.seconds) * 1_000_000_000;
-        let by_policy = (nanos > 0).then(|| Timestamp::from_nanos(self.now().nanos.saturating_add(nanos)));
+        let by_policy =
+            (nanos > 0 && !self.skips_trash).then(|| Timestamp::from_nanos(self.now().nanos.saturating_add(nanos)));
         if !row.is_directory() {
             return Ok(by_policy);
         }

@@ -144,10 +144,10 @@ impl<'t, 's, S: Rows + ?Sized> Commit<'t, 's, S> {
         self.searchable.clear();
         let tx = &mut self.tx;
         let context = conditions::check_caller(&*tx.rows, tx.hasher, tx.context, &op)?;
-        let change = ops::apply(
-            &mut Transaction::new(tx.rows, tx.counters, tx.hasher, context).by(tx.route),
-            &op,
-        )?;
+        let mut own = Transaction::new(tx.rows, tx.counters, tx.hasher, context).by(tx.route);
+        // A rename may replace something elsewhere.
+        own.skips_trash = tx.skips_trash && !matches!(op, NamespaceOp::Rename { .. });
+        let change = ops::apply(&mut own, &op)?;
         self.effects.push((op, change));
         Ok(())
     }
@@ -156,6 +156,7 @@ impl<'t, 's, S: Rows + ?Sized> Commit<'t, 's, S> {
         self.is_in_uploads = path
             .first()
             .is_some_and(|name| name.as_bytes().starts_with(UPLOADS.as_bytes()));
+        self.tx.skips_trash = self.is_in_uploads && crate::release::has_protocol_37(&*self.tx.rows)?;
         match action {
             Action::Put {
                 content,

@@ -67,7 +67,9 @@ dfs_common::error_code!(TokenError {
     Ended => Unauthorized,
     Unknown => NotFound,
     Empty | WhoseName => InvalidArgument,
-    TooMany | TooManyMade | TooManyNarrowed => Overloaded,
+    // The servers of protocol 36 store this outcome too.
+    TooMany => Overloaded,
+    TooManyMade | TooManyNarrowed => QuotaExceeded,
 });
 
 /// A token that somebody asks for.

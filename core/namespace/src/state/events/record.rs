@@ -6,9 +6,10 @@ use dfs_common::{Error, InodeId, Place};
 
 use super::{BYTES, Departure, EXCHANGES, EventSettings};
 use crate::atomic::Effect;
-use crate::audit::describe_change;
+use crate::audit::{describe_change, name_refused_step};
 use crate::command::Outcome;
 use crate::home::Home;
+use crate::release::has_protocol_37;
 use crate::rows::{Body, DentryRow, InodeRow};
 use crate::state::applier::Applier;
 use crate::store::keys::Slot;
@@ -81,6 +82,9 @@ impl<S: Store> Applier<'_, S> {
                 if attributes.kind == FileKind::Directory =>
             {
                 self.keep_mode(*inode)?;
+            }
+            (_, NamespaceOp::Atomic(atomic), Err(_)) if has_protocol_37(&self.rows)? => {
+                name_refused_step(&mut record, atomic);
             }
             _ => {}
         }

@@ -52,6 +52,28 @@ pub(super) fn commit(bench: &mut Bench, atomic: Atomic) -> Result<(), ErrorCode>
 }
 
 #[test]
+fn parts_of_uploads_never_go_to_the_trash_but_the_object_that_they_replace_does() {
+    let mut bench = Bench::with_trash();
+    bench.submit(crate::command::CommandKind::Finalize(37));
+    let object = bench.create(ROOT, "object").unwrap().inode;
+    let steps = vec![
+        step(".dfs-uploads-0", Action::Mkdir(0o700.into())),
+        put(&mut bench, ".dfs-uploads-0/part", 1),
+        put(&mut bench, ".dfs-uploads-0/part", 2),
+        put(&mut bench, ".dfs-uploads-0/data", 3),
+    ];
+    commit(&mut bench, atomic(vec![], steps)).unwrap();
+    let to = vec![name("object")];
+    let steps = vec![
+        step(".dfs-uploads-0/part", Action::Remove),
+        step(".dfs-uploads-0/data", Action::Rename { to }),
+        step(".dfs-uploads-0", Action::Rmdir),
+    ];
+    commit(&mut bench, atomic(vec![], steps)).unwrap();
+    assert_eq!(bench.trash().iter().map(|it| it.id.inode).collect::<Vec<_>>(), [object]);
+}
+
+#[test]
 fn a_step_that_fails_undoes_those_before_it() {
     let mut bench = Bench::new();
     for text in ["kept", "moved"] {

@@ -3,10 +3,12 @@
 use dfs_common::wire::gateway::{GatewayToken, Proof};
 use dfs_common::wire::import::ImportedUser;
 use dfs_common::wire::listing::Query;
-use dfs_common::wire::namespace::{NamespaceChange, NamespaceRead, StatFs};
+use dfs_common::wire::namespace::{NamespaceChange, NamespaceOp, NamespaceRead, StatFs};
+use dfs_common::wire::transaction::{Action, Atomic};
 use dfs_common::{ErrorCode, InodeId, PrincipalChange, PrincipalKind, TokenId, User, UserId};
 
 use super::access::{add, attributes, open_session, owned, user};
+use super::atomic::{atomic, step};
 use super::tables::{all_pages, import};
 use crate::command::{CommandKind, Outcome};
 use crate::state::Sender;
@@ -79,7 +81,7 @@ fn keys_are_limited_for_each_user_and_not_for_the_cluster() {
     let mut made = Vec::new();
     for name in &names {
         made.extend((0..256).map(|_| add_key(&mut bench, name, "all").unwrap()));
-        assert_eq!(add_key(&mut bench, name, "all"), Err(ErrorCode::Overloaded));
+        assert_eq!(add_key(&mut bench, name, "all"), Err(ErrorCode::QuotaExceeded));
     }
     let ids = |of: Option<&str>| -> Vec<TokenId> {
         let query = Query::of(of.map(|name| name.parse().unwrap()));
@@ -90,6 +92,27 @@ fn keys_are_limited_for_each_user_and_not_for_the_cluster() {
     assert_eq!(ids(Some("u1")), made[256..512]);
     bench.submit(CommandKind::RevokeToken { id: made[0], by: None });
     assert!(add_key(&mut bench, "u0", "all").is_ok());
+}
+
+#[test]
+fn the_record_of_a_refused_transaction_has_its_place_and_its_step() {
+    let mut bench = finalized();
+    let bob = User {
+        uid: 6_000,
+        gid: 60,
+        ..user("bob", &[])
+    };
+    add(&mut bench, bob);
+    let (root, key) = (
+        private_directory(&mut bench),
+        add_key(&mut bench, "bob", "all").unwrap(),
+    );
+    let removal = atomic(vec![], vec![step("deep/file", Action::RemoveIfThere)]);
+    let request = bench.request(NamespaceOp::Atomic(Atomic { root, ..removal }.into()));
+    bench.submit(CommandKind::VisitorChange(key, request));
+    let record = super::audit::records(&bench).pop().unwrap();
+    let expected = format!("at={root}/deep denied=AccessDenied detail=remove deep/file: ");
+    assert!(record.contains(&expected), "{record}");
 }
 
 #[test]
