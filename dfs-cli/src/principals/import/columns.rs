@@ -26,8 +26,8 @@ const HEADINGS: [(Field, &str, &[&str]); 7] = [
     (Field::Uid, "uid", &["uidnumber", "uid"]),
     (Field::Gid, "gid", &["gidnumber", "gid"]),
     (Field::Groups, "groups", &["groups", "group"]),
-    (Field::Disabled, "disabled", &["disabled", "suspended", "blocked", "blockcredential"]),
-    (Field::Enabled, "disabled", &["enabled", "accountenabled", "active", "state", "status"]),
+    (Field::Disabled, "disabled", &["disabled", "isdisabled", "suspended", "blocked", "locked", "blockcredential"]),
+    (Field::Enabled, "disabled", &["enabled", "isenabled", "accountenabled", "active", "isactive", "state", "status", "accountstatus"]),
 ];
 
 /// `User Name`, `user_name` and `userName` are one heading. Google adds remarks such as
@@ -77,29 +77,26 @@ impl Columns {
         let headings: Vec<_> = headings.map(normalized).collect();
         let place = |wanted: &str| headings.iter().position(|it| it == wanted);
         let is_ldap = place("uidnumber").is_some();
+        let has_address = ["city", "country", "zip"].iter().any(|it| place(it).is_some());
         let mut found = Vec::new();
         for (field, word, known) in HEADINGS {
-            let at = match (field, &choice.name) {
-                (Field::Name, Some(name)) => place(name),
-                (Field::Name, None) if is_ldap && place("uid").is_some() => place("uid"),
-                (Field::Name, None) => known.iter().find_map(|it| place(it)),
-                _ if choice
-                    .only
-                    .as_ref()
-                    .is_some_and(|only| only.iter().all(|it| it != word)) =>
-                {
-                    None
-                }
-                // An address has a state too.
-                (Field::Enabled, _) if ["city", "country", "zip"].iter().any(|it| place(it).is_some()) => {
-                    known.iter().filter(|it| **it != "state").find_map(|it| place(it))
-                }
-                _ => known.iter().find_map(|it| place(it)),
+            let is_wanted = choice.only.as_ref().is_none_or(|only| only.iter().any(|it| it == word));
+            let (headings, most) = match (field, &choice.name) {
+                (Field::Name, Some(name)) => (vec![name.as_str()], 1),
+                (Field::Name, None) if is_ldap && place("uid").is_some() => (vec!["uid"], 1),
+                (Field::Name, None) => (known.to_vec(), 1),
+                _ if !is_wanted => continue,
+                // Any of these columns can disable a user.
+                (Field::Disabled | Field::Enabled, _) => (known.to_vec(), usize::MAX),
+                _ => (known.to_vec(), 1),
             };
-            found.extend(
-                at.filter(|at| found.iter().all(|(_, taken)| taken != at))
-                    .map(|at| (field, at)),
-            );
+            // An address has a state too.
+            let fits = |it: &&str| field != Field::Enabled || *it != "state" || !has_address;
+            for at in headings.into_iter().filter(fits).filter_map(place).take(most) {
+                if found.iter().all(|&(_, taken)| taken != at) {
+                    found.push((field, at));
+                }
+            }
         }
         match (found.first(), &choice.name) {
             (Some((Field::Name, _)), _) => Ok(Self(found)),

@@ -217,6 +217,8 @@ mod tests {
         for file in [
             "Email Address [Required],Status [READ ONLY]\na@example.org,Suspended\nb@example.org,Active\n",
             "login,status\na,DEPROVISIONED\nb,PROVISIONED\n",
+            "name,enabled,Account Status\na,true,suspended\nb,true,active\n",
+            "name,is_active,locked\na,t,t\nb,t,f\n",
             "User principal name,Block credential\na@example.org,True\nb@example.org,False\n",
         ] {
             let rows = read(file.as_bytes()).unwrap().into_iter();
