@@ -14,6 +14,9 @@ use crate::leader::mismatch;
 use crate::mount::inline_limits::{InlineLimit, Region};
 
 #[doc(hidden)]
+/// A file, and the value of an extended attribute.
+type FileAndValue = (FoundFile, Option<Vec<u8>>);
+
 impl Client {
     /// The limit of the directory's volume.
     pub(crate) async fn inline_limit(&self, directory: InodeId) -> Result<InlineLimit> {
@@ -85,28 +88,67 @@ impl Client {
         }
         let answers = if let Some(token) = self.visitor {
             let (name, xattr) = (name.clone(), xattr.to_vec());
-            let lookup = VisitRequest::Lookup { parent, name, xattr };
+            let lookup = VisitRequest::Lookup {
+                parent,
+                above: Vec::new(),
+                name,
+                xattr,
+            };
             mount.session.visit(token, lookup, mount.deadline()).await
         } else {
             mount.session.lookup_inline(parent, name, xattr, mount.deadline()).await
         };
-        let mut answers = answers.unwrap_or_else(|error| vec![Err(error)]).into_iter();
-        let attributes = match answers.next() {
-            Some(Ok(NamespaceAnswer::Attributes(attributes))) => mount.view(attributes),
-            Some(Err(error)) if error.code == ErrorCode::BadMessage => {
+        match answers.and_then(|answers| self.found_inline(answers.into_iter())) {
+            Err(error) if error.code == ErrorCode::BadMessage => {
                 mount.inline_limits.put(Region::Cluster, InlineLimit::Unsupported);
-                return Ok(None);
+                Ok(None)
             }
-            Some(Err(error)) if error.code == ErrorCode::SessionExpired => return Ok(None),
-            Some(Err(error)) => return Err(error),
-            _ => return Err(mismatch()),
+            Err(error) if error.code == ErrorCode::SessionExpired => Ok(None),
+            found => found.map(Some),
+        }
+    }
+
+    /// The same for a visitor and a path of at least two names, also in one request. Returns what
+    /// the first name leads to, and the outcome for the last. `None`: this is no visitor.
+    #[doc(hidden)]
+    pub async fn lookup_path_inline(
+        &self,
+        parent: InodeId,
+        path: &[ValidName],
+        xattr: &[u8],
+    ) -> Result<Option<(Attributes, Result<FileAndValue>)>> {
+        let (Some(token), [above @ .., name]) = (self.visitor, path) else {
+            return Ok(None);
+        };
+        let (mount, directories) = (self.mount(), above.len());
+        let lookup = VisitRequest::Lookup {
+            parent,
+            above: above.to_vec(),
+            name: name.clone(),
+            xattr: xattr.to_vec(),
+        };
+        let mut answers = mount.session.visit(token, lookup, mount.deadline()).await?.into_iter();
+        let Some(NamespaceAnswer::Attributes(first)) = answers.next().transpose()? else {
+            return Err(mismatch());
+        };
+        let passed = answers
+            .by_ref()
+            .take(directories.saturating_sub(1))
+            .try_for_each(|it| it.map(drop));
+        Ok(Some((first, passed.and_then(|()| self.found_inline(answers)))))
+    }
+
+    fn found_inline(&self, mut answers: impl Iterator<Item = Result<NamespaceAnswer>>) -> Result<FileAndValue> {
+        let Some(NamespaceAnswer::Attributes(attributes)) = answers.next().transpose()? else {
+            return Err(mismatch());
         };
         let mut next_value = || match answers.next() {
             Some(Ok(NamespaceAnswer::Xattr(bytes))) => Some(bytes),
             _ => None,
         };
         let (value, block) = (next_value(), next_value().map(SealedBlock));
-        Ok(Some((FoundFile { attributes, block }, value)))
+        let attributes = self.mount().view(attributes);
+        Ok((FoundFile { attributes, block }, value))
     }
 
     /// The content of a file whose attributes are current. `None`: an open has to read it, or to

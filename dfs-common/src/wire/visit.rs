@@ -20,9 +20,11 @@ pub struct Visit {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum VisitRequest {
     Read(Vec<NamespaceRead>),
-    /// See [`InlineRequest::Lookup`](super::inline::InlineRequest::Lookup).
+    /// Like [`InlineRequest::Lookup`](super::inline::InlineRequest::Lookup), after lookups of the
+    /// directories `above`. Their answers come first, and one that fails is the last.
     Lookup {
         parent: InodeId,
+        above: Vec<ValidName>,
         name: ValidName,
         xattr: Vec<u8>,
     },

@@ -20,7 +20,7 @@ use tokio::time::Instant;
 use super::access::Admission;
 use super::blocks::{Blocks, version};
 use super::error::{OrS3, is_gone, keeps_changing, of_cluster};
-use super::key::Key;
+use super::key::{Key, SNAPSHOTS};
 use super::names::Directories;
 use super::record::{Digests, Encryption, IMPLICIT, OptionalRecord, RECORD, Record, Records, may_read};
 use super::source::Source;
@@ -57,6 +57,9 @@ pub(crate) struct Store {
     /// A bucket has new lifecycle rules.
     pub(super) new_rules: tokio::sync::Notify,
 }
+
+/// What [`Bucket::fetch`] finds.
+pub(super) type Fetched = Result<(FoundFile, OptionalRecord)>;
 
 type Verdict = Arc<tokio::sync::OnceCell<bool>>;
 
@@ -175,6 +178,44 @@ impl Bucket {
         Ok(Self { inode, ..self.clone() })
     }
 
+    /// Opens a bucket for a read. The shared session would ask for each name, so it looks the key up
+    /// in the same request.
+    pub(super) async fn open_and_fetch(&self, name: &str, key: &str) -> S3Result<(Self, Option<Fetched>)> {
+        if self.visitor.is_sharing
+            && !self.visitor.identity.is_anonymous()
+            && !key.contains(SNAPSHOTS)
+            && let (
+                Ok(first),
+                Ok(Key {
+                    mut names,
+                    is_directory: false,
+                }),
+            ) = (ValidName::new(name), Key::parse(key))
+        {
+            names.insert(0, first);
+            let found = self
+                .client()
+                .lookup_path_inline(self.store.settings.root, &names, RECORD)
+                .await;
+            match found.if_there()? {
+                Some(Some((
+                    Attributes {
+                        inode,
+                        kind: FileKind::Directory,
+                        ..
+                    },
+                    file,
+                ))) => {
+                    let fetched = file.map(|(found, value)| self.learn(found, value.as_deref()));
+                    return Ok((Self { inode, ..self.clone() }, Some(fetched)));
+                }
+                Some(None) => {}
+                _ => return Err(s3_error!(NoSuchBucket)),
+            }
+        }
+        Ok((self.open(name).await?, None))
+    }
+
     pub(super) fn client(&self) -> &Client {
         &self.visitor.client
     }
@@ -279,7 +320,7 @@ impl Bucket {
 
     /// Finds a key for a read, with its record if the leader has sent that. The caches answer only
     /// about the caller's own files: see [`Self::confirmed`].
-    async fn fetch(&self, key: &Key) -> Result<(FoundFile, OptionalRecord)> {
+    async fn fetch(&self, key: &Key) -> Fetched {
         let (parent, depth) = self.walk(key.above()).await?;
         if depth < key.above().len() {
             return Err(ErrorCode::NotFound.into());
@@ -306,11 +347,19 @@ impl Bucket {
                 None,
             ));
         };
-        if let Some(block) = found.block.as_ref().filter(|_| is_own(&found.attributes)) {
+        Ok(self.learn(found, value.as_deref()))
+    }
+
+    fn learn(&self, found: FoundFile, record: Option<&[u8]>) -> (FoundFile, OptionalRecord) {
+        if let Some(block) = found
+            .block
+            .as_ref()
+            .filter(|_| found.attributes.uid == self.visitor.identity.uid)
+        {
             self.store.blocks.put(version(&found.attributes), block.clone());
         }
-        let record = value.and_then(|it| self.store.records.learn(&found.attributes, Some(&it)));
-        Ok((found, record))
+        let record = record.and_then(|it| self.store.records.learn(&found.attributes, Some(it)));
+        (found, record)
     }
 
     async fn describe(&self, attributes: Attributes) -> Result<Object> {
@@ -354,20 +403,25 @@ impl Bucket {
         Ok((key, object))
     }
 
-    /// A directory has no source.
-    pub(super) async fn source(&self, key: &str) -> S3Result<(Object, Option<Source>)> {
+    /// A directory has no source. `fetched` spares the first attempt its lookup.
+    pub(super) async fn source(&self, key: &str, fetched: Option<Fetched>) -> S3Result<(Object, Option<Source>)> {
+        let fetched = &Mutex::new(fetched);
         let key = &Key::parse(key).map_err(|_| s3_error!(NoSuchKey))?;
         let open = || async {
             if key.is_directory {
                 return Ok((self.describe(self.attributes(key).await?).await?, None));
             }
+            let first = fetched.lock().take();
             let (
                 FoundFile {
                     attributes: found,
                     block,
                 },
                 record,
-            ) = Box::pin(self.fetch(key)).await?;
+            ) = match first {
+                Some(fetched) => fetched?,
+                None => Box::pin(self.fetch(key)).await?,
+            };
             if found.kind != FileKind::Regular {
                 return Err(ErrorCode::NotFound.into());
             }

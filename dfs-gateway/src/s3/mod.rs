@@ -414,8 +414,7 @@ impl S3 for Operations {
     }
 
     async fn get_object(&self, request: S3Request<dto::GetObjectInput>) -> Answer<dto::GetObjectOutput> {
-        let bucket = self.bucket(&request, &request.input.bucket).await?;
-        reads::get(&bucket, &request).await
+        reads::get(&Bucket::root(&self.0, &request)?, &request).await
     }
 
     async fn head_object(&self, request: S3Request<dto::HeadObjectInput>) -> Answer<dto::HeadObjectOutput> {

@@ -199,9 +199,10 @@ fn headers(object: &Object) -> HeaderMap {
     headers
 }
 
-pub(super) async fn get(bucket: &Bucket, request: &S3Request<GetObjectInput>) -> S3Result<S3Response<GetObjectOutput>> {
-    let (mut object, source) = bucket.source(&request.input.key).await?;
-    let (keyed, cipher) = CipherContext::read(bucket, &mut object, &request.headers, OWN).await?;
+pub(super) async fn get(root: &Bucket, request: &S3Request<GetObjectInput>) -> S3Result<S3Response<GetObjectOutput>> {
+    let (bucket, fetched) = root.open_and_fetch(&request.input.bucket, &request.input.key).await?;
+    let (mut object, source) = bucket.source(&request.input.key, fetched).await?;
+    let (keyed, cipher) = CipherContext::read(&bucket, &mut object, &request.headers, OWN).await?;
     let (mut response, range) = respond!(&request.input, &object, keyed, GetObjectOutput);
     if let Some(mut source) = source {
         source.cipher = cipher;

@@ -119,7 +119,7 @@ pub(super) async fn open_source(
     };
     check_version(version_id.as_deref())?;
     let from = bucket.open(name).await?;
-    let (mut object, mut source) = from.source(key).await?;
+    let (mut object, mut source) = from.source(key, None).await?;
     let (_, cipher) = CipherContext::read(&from, &mut object, headers, OF_SOURCE).await?;
     if let Some(source) = &mut source {
         source.cipher = cipher;

@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use dfs_common::wire::lease::LeasedAnswer;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceRead};
 use dfs_common::wire::visit::{Visit, VisitRequest};
@@ -32,9 +31,7 @@ impl Session {
                     request,
                 }));
                 let answers = match self.leader.ask(&visit, deadline, Duration::ZERO, &what).await {
-                    Ok(MetaResponse::Read(answers) | MetaResponse::Leased(LeasedAnswer::Read { answers, .. })) => {
-                        answers
-                    }
+                    Ok(MetaResponse::Read(answers)) => answers,
                     Ok(_) => return Err(unexpected("a read")),
                     Err(error) if error.code == ErrorCode::SessionExpired => vec![Err(error)],
                     Err(error) => return Err(error),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use dfs_common::inline::SealedBlock;
 use dfs_common::wire::inline::{FoundFile, InlineAnswer, InlineRequest};
-use dfs_common::wire::lease::LeasedAnswer;
+use dfs_common::wire::lease::{Grant, LeasedAnswer};
 use dfs_common::wire::meta::MetaResponse;
 use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceRead, StatFs};
 use dfs_common::wire::transaction::TransactionAnswer;
@@ -49,14 +49,15 @@ pub(crate) fn answer(
                 InlineAnswer::Block(block)
             }
             InlineRequest::Lookup { parent, name, xattr } => {
-                return lookup(
+                let (answers, grant) = lookup(
                     shared,
                     session.into(),
                     NamespaceRead::Lookup { parent, name },
                     xattr,
                     time,
                 )
-                .await;
+                .await?;
+                return Ok(MetaResponse::Leased(LeasedAnswer::Read { answers, grant }));
             }
             InlineRequest::Files { claim, names } => {
                 if let Some(claim) = claim {
@@ -93,7 +94,7 @@ pub(super) async fn lookup(
     read: NamespaceRead,
     xattr: Vec<u8>,
     time: Duration,
-) -> Result<MetaResponse> {
+) -> Result<(Vec<Result<NamespaceAnswer>>, Option<Grant>)> {
     let (reads, session) = (Arc::new(vec![read]), sender.session);
     let (mut answers, since) = namespace::read_marked(shared, sender, &reads, time).await?;
     let answer = answers.first().ok_or(ErrorCode::Internal)?;
@@ -113,7 +114,7 @@ pub(super) async fn lookup(
             answers.extend(block.map(|it| Ok(NamespaceAnswer::Xattr(it.0))));
         }
     }
-    Ok(MetaResponse::Leased(LeasedAnswer::Read { answers, grant }))
+    Ok((answers, grant))
 }
 
 async fn files(

@@ -16,7 +16,11 @@ use tokio::time::Instant;
 use super::{inline, namespace, transactions, volumes};
 use crate::service::audit::asker;
 use crate::service::grants::caching::ChangeOutcome;
+use crate::service::request_error::check_items;
 use crate::service::shared::{Shared, unexpected};
+
+/// A bucket, and the directories of the deepest key.
+const ABOVE_MAX: usize = 64;
 
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
@@ -74,8 +78,28 @@ async fn act(
             let (answers, _) = namespace::read_marked(shared, sender, &Arc::new(reads), time).await?;
             Ok(MetaResponse::Read(answers))
         }
-        VisitRequest::Lookup { parent, name, xattr } => {
-            inline::lookup(shared, sender, NamespaceRead::Lookup { parent, name }, xattr, time).await
+        VisitRequest::Lookup {
+            mut parent,
+            above,
+            name,
+            xattr,
+        } => {
+            check_items("directories", above.len(), ABOVE_MAX)?;
+            let mut answers = Vec::new();
+            for name in above {
+                let reads = Arc::new(vec![NamespaceRead::Lookup { parent, name }]);
+                answers.extend(namespace::read_marked(shared, sender, &reads, time).await?.0);
+                let Some(Ok(NamespaceAnswer::Attributes(found))) = answers.last() else {
+                    return Ok(MetaResponse::Read(answers));
+                };
+                parent = found.inode;
+            }
+            answers.extend(
+                inline::lookup(shared, sender, NamespaceRead::Lookup { parent, name }, xattr, time)
+                    .await?
+                    .0,
+            );
+            Ok(MetaResponse::Read(answers))
         }
         VisitRequest::Change(change) => Ok(MetaResponse::Change(ChangeAnswer {
             outcome: Box::pin(make(shared, sender, change, time)).await?.outcome,
