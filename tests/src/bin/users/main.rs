@@ -206,14 +206,20 @@ impl Run {
         let until = Instant::now() + Duration::from_mins(30);
         loop {
             let servers = self.admin.key_servers_from(VolumeId::FIRST, 1).await?;
-            if servers
+            let has_keys = !servers
                 .values()
-                .all(|it| it.as_ref().is_ok_and(|it| it.volumes.is_empty()))
-            {
+                .all(|it| it.as_ref().is_ok_and(|it| it.volumes.is_empty()));
+            let status = self.admin.status().await?;
+            // Only the root stays.
+            let files = status.inodes - 1 + status.orphans;
+            if !has_keys && files == 0 {
                 ensure!(self.admin.volumes().await?.is_empty(), "volumes are left");
                 return Ok(());
             }
-            ensure!(Instant::now() < until, "the key servers keep keys of removed volumes");
+            ensure!(
+                Instant::now() < until,
+                "keys of removed volumes are left: {has_keys}; files: {files}"
+            );
             sleep(Duration::from_secs(1)).await;
         }
     }
