@@ -100,8 +100,8 @@ impl OpenFiles {
         self.close_down_to(most_open());
     }
 
-    /// Closes synced files, the least recently used first, until no more than `most` are open besides
-    /// those that are kept open, or no other can be closed.
+    /// Closes synced files, the least recently used first, until no more than `most` are open
+    /// besides those that are kept open, or no other can be closed.
     fn close_down_to(&self, most: usize) {
         let mut open = self.open.lock();
         let is_kept = |weak: &&Weak<Segment>| weak.upgrade().is_some_and(|it| it.kept.load(Ordering::Acquire));

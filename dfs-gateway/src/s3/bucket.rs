@@ -178,8 +178,8 @@ impl Bucket {
         Ok(Self { inode, ..self.clone() })
     }
 
-    /// Opens a bucket for a read. The shared session would ask for each name, so it looks the key up
-    /// in the same request.
+    /// Opens a bucket for a read. The shared session would ask for each name, so it looks the key
+    /// up in the same request.
     pub(super) async fn open_and_fetch(&self, name: &str, key: &str) -> S3Result<(Self, Option<Fetched>)> {
         if self.visitor.is_sharing
             && !self.visitor.identity.is_anonymous()
