@@ -36,27 +36,51 @@ fn wait_for(what: &str, cluster: &DevCluster, mut is_so: impl FnMut() -> bool) {
     }
 }
 
+/// Ends the writer when an assertion fails too. Otherwise the test would hang.
+struct StopOnDrop<'a>(&'a AtomicBool);
+
+impl Drop for StopOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+fn panics_of_key_servers(logs: &Path) -> usize {
+    let text = shell(&format!("cat {}/keys-*.log", logs.display()));
+    text.matches("was told to panic; please report it").count()
+}
+
 #[test]
 fn a_process_that_panics_is_named_and_its_work_goes_on() {
     let (cluster, panics) = DevCluster::up_with_panics();
     let stop = AtomicBool::new(false);
     let log = cluster.mount.join("log");
+    let logs = cluster.data.join("log");
     let lines = thread::scope(|scope| {
+        let stopper = StopOnDrop(&stop);
         let writer = scope.spawn(|| append_until(&stop, &log));
         for task in ["storage", "meta", "mount", "storage", "meta"] {
             cluster.wait_healthy(Duration::from_secs(30));
             cluster.wait_settled(Duration::from_secs(30));
+            let mut taken = panics_of_key_servers(&logs);
             fs::write(panics.join(task), b"").unwrap();
-            wait_for(task, &cluster, || !panics.join(task).exists());
             // Health names a server `meta-2`, and a mount `mount HOST:PATH`.
             wait_for(task, &cluster, || {
+                // Key servers run the same consensus task, so one of them may take the request.
+                let now_taken = panics_of_key_servers(&logs);
+                if std::mem::replace(&mut taken, now_taken) < now_taken {
+                    fs::write(panics.join(task), b"").unwrap();
+                }
+                if panics.join(task).exists() {
+                    return false;
+                }
                 let health = cluster.admin(&["health", "detail"]).stdout;
                 health
                     .lines()
                     .any(|line| line.trim_start().starts_with(task) && line.contains("in dfs within the last hour"))
             });
         }
-        stop.store(true, Ordering::Relaxed);
+        drop(stopper);
         writer.join().unwrap()
     });
     cluster.wait_healthy(Duration::from_secs(30));
@@ -65,7 +89,6 @@ fn a_process_that_panics_is_named_and_its_work_goes_on() {
     assert_eq!(fs::read_to_string(&log).unwrap(), expected.concat());
     cluster.wait_at_rest(Duration::from_secs(30));
     cluster.verify_replicas();
-    let logs = cluster.data.join("log");
     let named = shell(&format!(
         "grep -l 'a bug in dfs: .*was told to' {}/*.log",
         logs.display()
