@@ -15,7 +15,7 @@ use super::token_index::FOR_EVER;
 use super::tokens::{self, proof_of};
 use crate::command::Outcome;
 use crate::obstacle::{OpError, OpResult};
-use crate::store::{self, Store, StoreError, keys};
+use crate::store::{self, Rows, Store, StoreError, keys};
 
 #[derive(Debug, thiserror::Error)]
 enum Invalid {
@@ -176,13 +176,17 @@ impl<S: Store> State<S> {
             .collect()
     }
 
-    /// `None`: it is gone, or is another kind of token.
+    /// `None`: it or its user is gone, or it is another kind of token.
     pub(super) fn s3_key(&self, id: TokenId) -> Result<Option<Identity>, StoreError> {
         let _cache = self.cache.read();
         let (Some(token), Some(Proof::S3Key)) = (tokens::find(&self.store, id)?, proof_of(&self.store, id)?) else {
             return Ok(None);
         };
-        Ok(store::get(&self.store, &keys::user(token.user))?.map(|user| identity(id, &token, user)))
+        let user: Option<User> = store::get(&self.store, &keys::user(token.user))?;
+        if user.as_ref().is_some_and(|it| it.disabled) && super::people::profile(&self.store, token.user)?.is_removed {
+            return Ok(None);
+        }
+        Ok(user.map(|user| identity(id, &token, user)))
     }
 
     pub fn rate_limits(&self) -> Result<RateLimits, StoreError> {

@@ -9,7 +9,7 @@ use super::access::{attributes, open_session, set_access, user};
 use crate::command::{CommandKind, Outcome};
 use crate::testing::{Bench, ROOT};
 
-fn change(bench: &mut Bench, change: PrincipalChange) -> Result<Option<UserId>, ErrorCode> {
+pub(super) fn change(bench: &mut Bench, change: PrincipalChange) -> Result<Option<UserId>, ErrorCode> {
     let done = match bench.submit(CommandKind::ChangePrincipals {
         change,
         secret: [3; 32],

@@ -95,6 +95,18 @@ fn keys_are_limited_for_each_user_and_not_for_the_cluster() {
 }
 
 #[test]
+fn the_keys_of_a_removed_user_are_not_listed() {
+    let mut bench = finalized();
+    let users = ["ana", "bo"].map(|it| ImportedUser::named(it.parse().unwrap()));
+    import(&mut bench, users.into());
+    let [_, kept] = ["ana", "bo"].map(|it| add_key(&mut bench, it, "all").unwrap());
+    let listed = |bench: &Bench| bench.state.s3_key_page(&Query::of(None)).unwrap().entries;
+    let ana = listed(&bench).into_iter().find(|it| it.token != kept).unwrap();
+    super::principals::change(&mut bench, PrincipalChange::Remove(ana.id, ana.name)).unwrap();
+    assert_eq!(Vec::from_iter(listed(&bench).iter().map(|it| it.token)), [kept]);
+}
+
+#[test]
 fn the_record_of_a_refused_transaction_has_its_place_and_its_step() {
     let mut bench = finalized();
     let bob = User {
