@@ -7,7 +7,7 @@ use super::machine::State;
 use crate::abandoned::{self, Abandoned};
 use crate::command::Outcome;
 use crate::rows::HoldRow;
-use crate::store::{self, Store, StoreError, keys};
+use crate::store::{self, Rows, Store, StoreError, keys};
 
 impl<S: Store> Applier<'_, S> {
     /// A late copy finds another reservation, and does nothing.

@@ -38,7 +38,7 @@ impl<S: Store> State<S> {
             (Arc::clone(&cache.routing), Arc::clone(&cache.snapshots), cache.counters)
         };
         let mut applier = Applier {
-            rows: Overlay::with_parents(&self.store, std::mem::take(parents)),
+            rows: Overlay::with_parents(&self.store.inner, std::mem::take(parents)),
             hasher: self.hasher.as_ref(),
             counters: before,
             routing: Cow::Borrowed(routing.as_ref()),
@@ -81,12 +81,12 @@ impl<S: Store> State<S> {
         routing: Option<Arc<RoutingTable>>,
         snapshots: Option<Arc<Catalog>>,
     ) -> Result<(), StoreError> {
-        self.store.pace(&batch)?;
+        self.store.inner.pace(&batch)?;
         let mut cache = self.cache.write();
         if let Some(shadow) = &mut cache.shadow {
-            shadow.before(&self.store, &batch)?;
+            shadow.before(&self.store.inner, &batch)?;
         }
-        self.store.commit(batch)?;
+        self.store.inner.commit(batch)?;
         cache.counters = counters;
         cache.records = records;
         if let Some(routing) = routing {

@@ -8,7 +8,7 @@ use super::applier::Applier;
 use super::machine::State;
 use super::rows::AuditRow;
 use crate::command::Outcome;
-use crate::store::{self, Store, StoreError, keys};
+use crate::store::{self, Rows, Store, StoreError, keys};
 
 /// Segments in one answer. With the longest records, they fit into a message.
 const SEGMENTS_TOGETHER: usize = 64;

@@ -13,7 +13,7 @@ use crate::data_ids;
 use crate::home::Home;
 use crate::rows::{Body, DentryRow, InodeRow};
 use crate::store::keys::{self, Slot};
-use crate::store::{self, Row, Store, StoreError};
+use crate::store::{self, Row, Rows, Store, StoreError};
 
 /// Bytes of rows in one answer. This fits well into a message.
 pub(super) const ANSWER_MAX_BYTES: usize = 512 << 10;

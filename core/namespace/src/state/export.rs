@@ -16,7 +16,7 @@ use super::rows::PAGE_ROWS;
 use super::shadow::{OldValues, Shadow, split_before};
 use super::spilled::Spilled;
 use super::trail::Audit;
-use crate::store::{Batch, Row, Store, StoreError, keys};
+use crate::store::{Batch, Row, Rows, Store, StoreError, keys};
 
 /// Rows in a page. Each may have 4 KiB.
 const EXPORTED_TOGETHER: usize = 128;
@@ -112,13 +112,14 @@ impl<S: Store> Drop for Export<'_, S> {
 }
 
 impl<S: Store> State<S> {
-    /// Begins an export of the present state. Waits for an export that is already running.
+    /// Begins an export of the present state. Waits for an export or import that is running.
     pub fn begin_export(&self) -> Result<Export<'_, S>, StoreError> {
         self.begin_export_within(SHADOW_MAX_BYTES)
     }
 
     pub(super) fn begin_export_within(&self, shadow_max_bytes: usize) -> Result<Export<'_, S>, StoreError> {
         let only = self.exporting.lock();
+        let _no_import = self.applying.lock();
         let mut cache = self.cache.write();
         let position = self.store.get(&keys::POSITION)?;
         cache.shadow = Some(Shadow::default());
@@ -128,7 +129,7 @@ impl<S: Store> State<S> {
             returned_to: Vec::new(),
             read_to: Vec::new(),
             read: OldValues::new(),
-            spilled: Spilled::new(self.store.spill(), shadow_max_bytes / PAGES_A_RUN + 1),
+            spilled: Spilled::new(self.store.inner.spill(), shadow_max_bytes / PAGES_A_RUN + 1),
             shadow_max_bytes,
             _only: only,
         })
@@ -152,9 +153,9 @@ impl<S: Store> State<S> {
         }
     }
 
-    /// Replaces the whole state by exported rows. Readers and appliers wait. The row that marks a
-    /// store as complete is written last, with the position. So a crash in between leaves a store
-    /// that does not open, and is rebuilt.
+    /// Replaces the whole state by exported rows. Appliers wait, and readers of rows get
+    /// [`StoreError::Importing`]. The row that marks a store as complete is written last, with the
+    /// position. So a crash in between leaves a store that does not open, and is rebuilt.
     ///
     /// # Errors
     /// Errors of the iterator, and of the store. After either, the state must not be used.
@@ -165,10 +166,14 @@ impl<S: Store> State<S> {
     ) -> Result<(), E> {
         let (audit, parents) = &mut *self.applying.lock();
         parents.clear();
-        let mut cache = self.cache.write();
-        // A running export cannot continue, since its rows are gone.
-        cache.shadow = None;
-        self.store.clear()?;
+        {
+            let mut cache = self.cache.write();
+            // A running export cannot continue, since its rows are gone.
+            cache.shadow = None;
+            self.store.close(&mut cache);
+        }
+        let store = &self.store.inner;
+        store.clear()?;
         let mut batch = Batch::default();
         let mut last = Batch::default();
         for row in rows {
@@ -179,14 +184,17 @@ impl<S: Store> State<S> {
             }
             batch.put(key, value);
             if batch.len() >= PAGE_ROWS {
-                self.store.commit(std::mem::take(&mut batch))?;
+                store.commit(std::mem::take(&mut batch))?;
             }
         }
-        self.store.commit(batch)?;
+        store.commit(batch)?;
         last.put(keys::POSITION, position.to_vec());
-        self.store.commit(last)?;
-        *cache = load(&self.store, self.cluster)?;
-        *audit = Audit::load(&self.store, &cache.counters)?;
+        store.commit(last)?;
+        let loaded = load(store, self.cluster)?;
+        *audit = Audit::load(store, &loaded.counters)?;
+        let mut cache = self.cache.write();
+        *cache = loaded;
+        self.store.reopen(&mut cache);
         Ok(())
     }
 }

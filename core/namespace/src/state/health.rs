@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::machine::State;
 use crate::command::HealthCommand;
-use crate::store::{self, Overlay, Store, StoreError, keys};
+use crate::store::{self, Overlay, Rows, Store, StoreError, keys};
 
 /// Events that are kept.
 const EVENTS_MAX: u64 = 10_000;

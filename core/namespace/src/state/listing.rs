@@ -12,7 +12,7 @@ use super::people::{find_user, principal, roster};
 use super::token_index::{SIGNED, given_by, held_by};
 use super::user_index::{self, ReservedIds};
 use crate::release::has_indexes;
-use crate::store::{self, Store, StoreError, keys};
+use crate::store::{self, Rows, Store, StoreError, keys};
 
 /// Rows that are read under the lock at a time. A commit waits for them.
 const STEP_ROWS: usize = 256;

@@ -9,6 +9,7 @@ use dfs_common::wire::routing::Changes;
 use dfs_common::{AccessEpoch, ClusterId, InodeId, RoutingTable, SessionId, Timestamp, UserId, VolumeId};
 use parking_lot::{Mutex, RwLock};
 
+use super::readable::Readable;
 use super::routing_rows;
 use super::rows::{FORMAT_VERSION, FormatRow};
 use super::shadow::Shadow;
@@ -17,7 +18,7 @@ use super::trail::Audit;
 use crate::home::Home;
 use crate::name_hash::NameHash;
 use crate::rows::{Body, Counters, Growth, InodeRow};
-use crate::store::{self, Batch, Parents, Store, StoreError, keys};
+use crate::store::{self, Batch, Parents, Rows, Store, StoreError, keys};
 
 /// Totals of the group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -43,7 +44,7 @@ pub(super) struct Cache {
 
 /// The replicated state; see the module documentation.
 pub struct State<S: Store> {
-    pub(super) store: S,
+    pub(super) store: Readable<S>,
     pub(super) hasher: Box<dyn NameHash>,
     pub(super) cluster: ClusterId,
     /// One applier (or import) at a time. It adds to the audit trail.
@@ -77,7 +78,7 @@ impl<S: Store> State<S> {
         let cache = load(&store, cluster)?;
         let audit = Audit::load(&store, &cache.counters)?;
         Ok(Self {
-            store,
+            store: Readable::new(store),
             hasher: Box::new(hasher),
             cluster,
             applying: Mutex::new((audit, Parents::default())),
@@ -107,7 +108,7 @@ impl<S: Store> State<S> {
 
     /// The store, for tools and tests.
     pub fn store(&self) -> &S {
-        &self.store
+        &self.store.inner
     }
 }
 

@@ -34,6 +34,7 @@ mod machine;
 mod once;
 mod people;
 mod principals;
+mod readable;
 mod reads;
 mod recovery;
 mod refusal;

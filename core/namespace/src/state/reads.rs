@@ -11,7 +11,7 @@ use crate::access::Checker;
 use crate::obstacle::{Obstacle, answer_or_obstacle};
 use crate::read;
 use crate::rows::{Body, InodeRow, LocksRow, OrphanRow};
-use crate::store::{self, Store, StoreError, keys};
+use crate::store::{self, Rows, Store, StoreError, keys};
 use crate::transaction::{is_valid, probe};
 
 impl<S: Store> State<S> {

@@ -10,7 +10,7 @@ use super::machine::{Cache, State};
 use super::rows::{PAGE_ROWS, SessionRow};
 use super::users::access_key;
 use crate::locked::locked_files;
-use crate::store::{self, Store, StoreError, for_each_row, keys};
+use crate::store::{self, Rows, Store, StoreError, for_each_row, keys};
 
 /// A session as the state records it.
 #[derive(Clone, Debug, PartialEq, Eq)]

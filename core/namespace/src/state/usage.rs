@@ -12,7 +12,7 @@ use crate::obstacle::{OpError, OpResult, answer_or_obstacle};
 use crate::refusal::Refusal;
 use crate::rows::{Body, DentryRow, InodeRow};
 use crate::store::keys::{self, Slot};
-use crate::store::{self, Store};
+use crate::store::{self, Rows, Store};
 
 /// Rows that one page reads. Its answer then fits well into a message.
 const PAGE_STEPS: usize = 10_000;

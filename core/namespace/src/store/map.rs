@@ -13,8 +13,8 @@ use super::value::Value;
 /// A row: its key and its value.
 pub type Row = (Vec<u8>, Vec<u8>);
 
-/// Why the store failed. After any of these errors but [`StoreError::Spill`], stop using the store
-/// and rebuild it.
+/// Why the store failed. After any of these errors but the last two, stop using the store and
+/// rebuild it.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     #[error("the metadata store in {directory} cannot be opened; delete the directory, and it is rebuilt from the log")]
@@ -53,12 +53,19 @@ pub enum StoreError {
     OtherFormat { found: u32, wanted: u32 },
     #[error("the rows that changed during a Raft snapshot cannot be kept in a temporary file")]
     Spill(#[source] Box<dyn std::error::Error + Send + Sync>),
+    #[error("this metadata server is importing a snapshot")]
+    Importing,
 }
 
 impl From<StoreError> for Error {
     #[expect(clippy::disallowed_methods, reason = "the text is that of a typed error")]
     fn from(error: StoreError) -> Self {
-        Self::new(ErrorCode::Internal, with_sources(&error))
+        let code = match error {
+            // The caller asks another server.
+            StoreError::Importing => ErrorCode::NotLeader,
+            _ => ErrorCode::Internal,
+        };
+        Self::new(code, with_sources(&error))
     }
 }
 

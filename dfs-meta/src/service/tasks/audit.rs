@@ -75,7 +75,10 @@ pub(in crate::service) async fn make_checkpoints(shared: Arc<Shared>) {
     let mut last = Instant::now();
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
-        if let Err(e) = once(&shared, &mut last).await {
+        // A server that imports a snapshot says that it does not lead.
+        if let Err(e) = once(&shared, &mut last).await
+            && e.code != dfs_common::ErrorCode::NotLeader
+        {
             warn!(error = %e, "the audit trail gets no signed checkpoint; tried again");
         }
     }

@@ -13,7 +13,7 @@ use crate::obstacle::OpResult;
 use crate::rows::{Body, DentryRow, InodeRow};
 use crate::state::machine::State;
 use crate::store::keys::{self, Slot};
-use crate::store::{self, Store, StoreError};
+use crate::store::{self, Rows, Store, StoreError};
 
 /// With every byte escaped, two such paths still fit into a message of a broker.
 const PATH_MAX_BYTES: usize = 16 << 10;

@@ -16,7 +16,7 @@ use crate::rows::InodeRow;
 use crate::state::conflicts::{ANSWER_MAX_BYTES, SEARCHED_ENTRIES_MAX};
 use crate::state::machine::State;
 use crate::state::tokens::{Reader, actor_of};
-use crate::store::{Store, StoreError, keys};
+use crate::store::{Rows, Store, StoreError, keys};
 
 /// Segments that one page covers: about 2,000 records.
 const PAGE_SEGMENTS: usize = 32;

@@ -171,3 +171,34 @@ fn commands_go_on_while_an_export_reads_a_page() {
     assert_eq!(exported, expected);
     assert_ne!(export(&state).0, expected.0);
 }
+
+#[test]
+fn an_import_refuses_readers_at_once_and_lets_an_export_wait() {
+    let (mut from, to) = (Bench::new(), Bench::new());
+    for number in 0..PAGE_ROWS {
+        from.change(create_op(TOP, &format!("{number}"))).unwrap();
+    }
+    let (state, before, rows) = (&to.state, to.state.counts(), from.rows());
+    let (stalled, on_stall) = channel();
+    std::thread::scope(|scope| {
+        let (resume, on_resume) = channel::<()>();
+        let stall = std::iter::from_fn(move || {
+            stalled.send(()).unwrap();
+            let _ = on_resume.recv();
+            None
+        });
+        let source = rows.clone().into_iter().map(Ok::<_, StoreError>).chain(stall);
+        scope.spawn(move || state.import(source, b"there").unwrap());
+        on_stall.recv().unwrap();
+        let (answer, on_answer) = channel();
+        scope.spawn(move || answer.send((state.counts(), state.revoked())));
+        let exported = scope.spawn(|| export(state));
+        let (counts, revoked) = on_answer.recv_timeout(PATIENCE).unwrap();
+        assert_eq!(counts, before);
+        assert!(matches!(revoked, Err(StoreError::Importing)), "{revoked:?}");
+        drop(resume);
+        assert_eq!(exported.join().unwrap(), (rows, Some(b"there".to_vec())));
+    });
+    assert_eq!(state.counts(), from.state.counts());
+    assert!(state.revoked().is_ok());
+}
