@@ -160,7 +160,14 @@ impl StateMachine for Rows {
 fn snapshots() {
     let directory = tempfile::tempdir().unwrap();
     let room = Arc::new(crate::room::Room::open(directory.path()));
-    let snapshots = Snapshots::open(directory.path().join("snapshots"), CLUSTER, Arc::new(NoSeal), room).unwrap();
+    let snapshots = Snapshots::open(
+        directory.path().join("snapshots"),
+        CLUSTER,
+        Arc::new(NoSeal),
+        room,
+        None,
+    )
+    .unwrap();
     let (meta, path) = snapshots.build(&Rows).unwrap();
     let sample = std::fs::read(&path).unwrap();
     let damaged = directory.path().join("damaged");
@@ -174,4 +181,46 @@ fn snapshots() {
         std::fs::write(&damaged, bytes).unwrap();
         (snapshots.verify(&damaged), snapshots.import(&damaged, &meta, &Rows))
     });
+}
+
+#[test]
+fn any_damage_to_a_snapshot_is_rot_and_no_other_version_or_cluster() {
+    let directory = tempfile::tempdir().unwrap();
+    let room = Arc::new(crate::room::Room::open(directory.path()));
+    let snapshots = Snapshots::open(
+        directory.path().join("snapshots"),
+        CLUSTER,
+        Arc::new(NoSeal),
+        room,
+        None,
+    )
+    .unwrap();
+    let (meta, path) = snapshots.build(&Rows).unwrap();
+    assert_eq!(snapshots.verify(&path).unwrap(), meta);
+    let sound = std::fs::read(&path).unwrap();
+    let flipped = (0..sound.len()).map(|at| [&sound[..at], &[sound[at] ^ 1], &sound[at + 1..]].concat());
+    let cut = (0..sound.len()).map(|length| sound[..length].to_vec());
+    for bytes in flipped.chain(cut).chain([[&sound[..], &[0]].concat()]) {
+        std::fs::write(&path, &bytes).unwrap();
+        let error = snapshots.verify(&path).unwrap_err();
+        assert!(matches!(error, crate::error::LogError::Rot { .. }), "{error}");
+    }
+}
+
+#[test]
+fn a_snapshot_that_was_verified_ahead_is_trusted_only_while_it_is_unchanged() {
+    let directory = tempfile::tempdir().unwrap();
+    let room = Arc::new(crate::room::Room::open(directory.path()));
+    let place = directory.path().join("snapshots");
+    let ahead = || crate::snapshot::Verified::newest(&place, CLUSTER, Arc::new(NoSeal));
+    let open = |known| Snapshots::open(place.clone(), CLUSTER, Arc::new(NoSeal), Arc::clone(&room), known).unwrap();
+    assert!(ahead().is_none() && !place.exists());
+    let (meta, path) = open(None).build(&Rows).unwrap();
+    assert_eq!(open(ahead()).current(), Some((meta, path.clone())));
+    let known = ahead();
+    assert!(known.is_some());
+    let file = std::fs::File::create(&path).unwrap();
+    file.set_modified(std::time::UNIX_EPOCH).unwrap();
+    assert_eq!(open(known).current(), None);
+    assert!(path.with_extension("damaged").exists());
 }

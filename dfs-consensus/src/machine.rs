@@ -15,7 +15,7 @@ use openraft::{AnyError, EntryPayload, OptionalSend, StorageIOError};
 use super::error::{ConsensusError, LogError};
 use super::log::Log;
 use super::room::Room;
-use super::snapshot::{Export, SnapshotError, Snapshots};
+use super::snapshot::{Export, SnapshotError, Snapshots, create_received};
 use super::state_machine::{MachineError, RowSink, StateMachine};
 use super::types::{
     Entry, LogId, OutcomeBatch, Position, SnapshotMeta, StorageError, StoredMembership, TypeConfig, command_bytes,
@@ -30,6 +30,8 @@ pub(super) struct MachineStore {
     /// Files being received, by inode number: openraft returns only a handle, but the path is
     /// needed.
     receiving: BTreeMap<u64, PathBuf>,
+    /// The engine first asks for the snapshot at its start, when that has just been verified.
+    is_starting: bool,
 }
 
 /// Commands up to this total size are applied on the calling thread: they take little time in
@@ -95,6 +97,7 @@ impl MachineStore {
             position,
             log: log.clone(),
             receiving: BTreeMap::new(),
+            is_starting: true,
         })
     }
 
@@ -201,14 +204,7 @@ impl RaftStateMachine<TypeConfig> for MachineStore {
             let _ = std::fs::remove_file(path);
         }
         let path = self.snapshots.temporary_path("receive");
-        let file = blocking(|| {
-            std::fs::File::options()
-                .read(true)
-                .write(true)
-                .create_new(true)
-                .open(&path)
-        })
-        .map_err(|error| write_failed(&LogError::io("creating", &path)(error)))?;
+        let file = blocking(|| create_received(&path)).map_err(|error| write_failed(&error))?;
         let inode = file.metadata().map_err(|error| write_failed(&error))?.ino();
         self.receiving.insert(inode, path);
         Ok(Box::new(tokio::fs::File::from_std(file)))
@@ -244,9 +240,13 @@ impl RaftStateMachine<TypeConfig> for MachineStore {
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<TypeConfig>>, StorageError> {
         let (snapshots, machine) = (self.snapshots.clone(), self.machine.clone());
-        let sound = dfs_tasks::spawn_blocking(move || snapshots.sound(&*machine))
-            .await
-            .map_err(|error| read_failed(&error))?;
+        let sound = if std::mem::take(&mut self.is_starting) {
+            Ok(snapshots.current())
+        } else {
+            dfs_tasks::spawn_blocking(move || snapshots.sound(&*machine))
+                .await
+                .map_err(|error| read_failed(&error))?
+        };
         match sound.map_err(|error| read_failed(&error))? {
             Some((meta, path)) => open_snapshot(meta, path).await.map(Some),
             None => Ok(None),

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 
 use dfs_common::wire::keys::LogMark;
@@ -16,7 +17,7 @@ use super::engine::ServiceReport;
 use super::error::{ConsensusError, LogError, stopped};
 use super::log::{Log, LogOptions};
 use super::room::Room;
-use super::snapshot::Snapshots;
+use super::snapshot::{Snapshots, Verified};
 use super::state_machine::Seal;
 
 /// Size of one part of a snapshot in transfer.
@@ -55,6 +56,7 @@ pub struct RaftOptions {
     pub keep_behind_snapshot: u64,
     /// Deadline for each part of a snapshot but the last.
     pub snapshot_part_deadline: Duration,
+    verifying: Mutex<Option<JoinHandle<Option<Verified>>>>,
 }
 
 impl std::fmt::Debug for RaftOptions {
@@ -91,12 +93,22 @@ impl RaftOptions {
             snapshot_worth: 50_000,
             keep_behind_snapshot: 10_000,
             snapshot_part_deadline: Duration::from_mins(1),
+            verifying: Mutex::new(None),
         }
+    }
+
+    /// Begins to verify the newest snapshot in another thread, so that the caller can open the
+    /// state meanwhile. Both take seconds for each gigabyte.
+    pub fn verify_ahead(&self) {
+        let (directory, cluster, sealer) = (self.directory.join("snapshots"), self.cluster, Arc::clone(&self.sealer));
+        let thread = Builder::new().name("snapshot-verify".into());
+        *self.verifying.lock() = thread.spawn(move || Verified::newest(&directory, cluster, sealer)).ok();
     }
 
     pub(crate) fn open_snapshots(&self) -> Result<Snapshots, LogError> {
         let (sealer, room) = (Arc::clone(&self.sealer), Arc::clone(&self.room));
-        Snapshots::open(self.directory.join("snapshots"), self.cluster, sealer, room)
+        let verified = self.verifying.lock().take().and_then(|thread| thread.join().ok()?);
+        Snapshots::open(self.directory.join("snapshots"), self.cluster, sealer, room, verified)
     }
 
     pub(crate) fn open_log(&self) -> Result<Log, LogError> {

@@ -133,6 +133,7 @@ async fn a_snapshot_that_rotted_or_failed_is_made_again() {
         CLUSTER,
         Arc::new(ToySeal),
         Arc::new(Room::open(directory.path())),
+        None,
     )
     .unwrap();
     assert!(snapshots.sound(&*machine).unwrap().is_none());

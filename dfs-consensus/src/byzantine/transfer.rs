@@ -9,6 +9,7 @@ use std::time::Duration;
 use dfs_bft::Head;
 use dfs_common::wire::byzantine::WITNESSES;
 use dfs_common::{ErrorCode, MetaId, codec};
+use dfs_tasks::inline::blocking;
 use parking_lot::Mutex;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
@@ -20,7 +21,7 @@ use super::links::KIND_SNAPSHOT_READ;
 use super::stopped;
 use crate::error::{ConsensusError, LogError};
 use crate::network::Transport;
-use crate::snapshot::{Export, Snapshots};
+use crate::snapshot::{Export, Snapshots, create_received};
 use crate::state_machine::{MachineError, RowSink, StateMachine};
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
@@ -167,9 +168,7 @@ impl Transfer {
     }
 
     async fn fetch(self: &Arc<Self>, from: MetaId, offer: Offer, path: &Path) -> Result<(), ConsensusError> {
-        let mut file = tokio::fs::File::create(path)
-            .await
-            .map_err(LogError::io("creating", path))?;
+        let mut file = tokio::fs::File::from_std(blocking(|| create_received(path))?);
         for offset in (0..offer.size_bytes).step_by(PART_BYTES as usize) {
             let request = codec::encode(&(offer.height, offset)).map_err(stopped)?;
             let part = self

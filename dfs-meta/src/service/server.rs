@@ -363,6 +363,15 @@ impl Base {
     async fn open_engine(&self, data: &DataDirectory) -> Result<Engine, StartError> {
         let mut attempt = 1;
         loop {
+            let mut options = RaftOptions::new(
+                self.cluster,
+                self.me,
+                self.members.keys().copied().collect(),
+                data.consensus(self.mode),
+                Arc::new(Sealer(self.sealer()?)),
+                Arc::clone(&self.room),
+            );
+            options.verify_ahead();
             let (store, state) = self.open_state(data).await?;
             let service_report = Arc::new(Mutex::new(self.report.clone()));
             let machine = Arc::new(MetaMachine::new(
@@ -375,14 +384,6 @@ impl Base {
             let routing = machine.routing();
             let moved = move |id| routing.borrow().moved.get(&id).map(|place| place.address);
             let transport = Arc::new(BetweenServers::new(self.endpoint.clone(), &self.members, moved));
-            let mut options = RaftOptions::new(
-                self.cluster,
-                self.me,
-                self.members.keys().copied().collect(),
-                data.consensus(self.mode),
-                Arc::new(Sealer(self.sealer()?)),
-                Arc::clone(&self.room),
-            );
             options.clocks = Arc::clone(&self.clocks);
             options.service_report = service_report;
             if let Some(every) = self.snapshot_every {

@@ -1,0 +1,343 @@
+//! The snapshots of a server: each has the whole state in one [file](mod@file).
+//!
+//! A file gets its final name only after it was synced, read back and found sound, and the log is
+//! purged only up to such a file. A server that is too far behind receives the same bytes and
+//! checks them in the same way.
+
+mod file;
+
+use std::fs::File;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, SystemTime};
+
+use dfs_common::{ClusterId, DiskCall};
+use parking_lot::Mutex;
+use rustix::fs::OFlags;
+use tokio::sync::watch;
+
+#[cfg(test)]
+pub(super) use self::file::MAX_FRAME_BYTES;
+use self::file::{FrameReader, FrameWriter, Head};
+use super::directory::sync_directory;
+use super::error::LogError;
+use super::state_machine::{MachineError, RowSink, Seal, StateMachine};
+use super::types::{Position, SnapshotMeta};
+use crate::room::{Room, RoomLeft, lacks_space};
+
+/// The newest snapshot, and the one before it for an operator to inspect if the newest has rotted.
+const KEPT: usize = 2;
+
+/// Why a snapshot could not be made or used.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum SnapshotError {
+    #[error(transparent)]
+    Log(#[from] LogError),
+    #[error("the state machine: {0}")]
+    Machine(#[source] MachineError),
+}
+
+impl SnapshotError {
+    /// Whether the disk had no room for the snapshot.
+    fn lacks_space(&self) -> bool {
+        let mut cause: Option<&(dyn std::error::Error + 'static)> = Some(self);
+        while let Some(error) = cause {
+            if let Some(error) = error.downcast_ref::<std::io::Error>() {
+                return lacks_space(DiskCall::Write, error);
+            }
+            cause = error.source();
+        }
+        false
+    }
+}
+
+impl From<SnapshotError> for crate::error::ConsensusError {
+    fn from(error: SnapshotError) -> Self {
+        match error {
+            SnapshotError::Log(error) => Self::Log(error),
+            SnapshotError::Machine(error) => Self::Machine(error),
+        }
+    }
+}
+
+/// What a snapshot is made of. See [`StateMachine::export`].
+pub(super) trait Export {
+    fn export(&self, sink: &mut RowSink<'_>) -> Result<Vec<u8>, MachineError>;
+}
+
+impl<M: StateMachine + ?Sized> Export for M {
+    fn export(&self, sink: &mut RowSink<'_>) -> Result<Vec<u8>, MachineError> {
+        StateMachine::export(self, sink)
+    }
+}
+
+/// Pause between checks for room.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// After this many checks, the snapshot is tried anyway.
+const LOOKS: u32 = 10;
+
+/// The snapshots of one server.
+pub(super) struct Snapshots {
+    directory: PathBuf,
+    cluster: ClusterId,
+    sealer: Arc<dyn Seal>,
+    pub(crate) room: Arc<Room>,
+    current: Mutex<Option<(SnapshotMeta, PathBuf)>>,
+    /// Entries below this index are in a verified snapshot. Shared with the log.
+    covered: watch::Sender<u64>,
+    temporary: AtomicU64,
+}
+
+/// Creates the file for a snapshot from another server.
+///
+/// Each write waits for the disk. Otherwise gigabytes would be written out at once, and the syncs
+/// of every log on that disk would wait behind them.
+pub(super) fn create_received(path: &Path) -> Result<File, LogError> {
+    File::options()
+        .read(true)
+        .write(true)
+        .create_new(true)
+        .custom_flags(OFlags::DSYNC.bits().cast_signed())
+        .open(path)
+        .map_err(LogError::io("creating", path))
+}
+
+/// Files with this extension, oldest first (names sort by index).
+fn list(directory: &Path, extension: &str) -> Result<Vec<PathBuf>, LogError> {
+    let mut found = Vec::new();
+    for entry in std::fs::read_dir(directory).map_err(LogError::io("listing", directory))? {
+        let path = entry.map_err(LogError::io("listing", directory))?.path();
+        if path.extension().is_some_and(|ext| ext == extension) {
+            found.push(path);
+        }
+    }
+    found.sort();
+    Ok(found)
+}
+
+/// The newest snapshot of a directory, found sound before that is opened.
+pub(super) struct Verified {
+    path: PathBuf,
+    modified: SystemTime,
+    meta: SnapshotMeta,
+}
+
+impl Verified {
+    /// Changes nothing, and leaves every fault to [`Snapshots::open`].
+    pub(super) fn newest(directory: &Path, cluster: ClusterId, sealer: Arc<dyn Seal>) -> Option<Self> {
+        let path = list(directory, "snap").ok()?.pop()?;
+        let modified = path.metadata().ok()?.modified().ok()?;
+        let meta = file::verify(&path, cluster, sealer).ok()?;
+        Some(Self { path, modified, meta })
+    }
+
+    fn is_of(&self, path: &Path) -> bool {
+        let modified = path.metadata().and_then(|it| it.modified());
+        self.path == path && modified.is_ok_and(|it| it == self.modified)
+    }
+}
+
+/// Renames a damaged snapshot and keeps it for inspection. Returns any other error to the caller.
+fn put_aside(path: &Path, error: LogError) -> Result<(), LogError> {
+    if !matches!(error, LogError::Rot { .. } | LogError::Seal { .. }) {
+        return Err(error);
+    }
+    tracing::error!(%error, "a snapshot is damaged and is put aside");
+    let aside = path.with_extension("damaged");
+    std::fs::rename(path, &aside).map_err(LogError::io("renaming", path))
+}
+
+impl Snapshots {
+    /// Finds the newest sound snapshot, and removes files that a crash left incomplete.
+    pub(super) fn open(
+        directory: PathBuf,
+        cluster: ClusterId,
+        sealer: Arc<dyn Seal>,
+        room: Arc<Room>,
+        mut verified: Option<Verified>,
+    ) -> Result<Self, LogError> {
+        std::fs::create_dir_all(&directory).map_err(LogError::io("creating", &directory))?;
+        let this = Self {
+            directory,
+            cluster,
+            sealer,
+            room,
+            current: Mutex::new(None),
+            covered: watch::Sender::new(0),
+            temporary: AtomicU64::new(0),
+        };
+        for path in list(&this.directory, "tmp")? {
+            std::fs::remove_file(&path).map_err(LogError::io("removing", &path))?;
+        }
+        for path in list(&this.directory, "snap")?.into_iter().rev() {
+            let known = verified.take_if(|it| it.is_of(&path));
+            match known.map_or_else(|| this.verify(&path), |it| Ok(it.meta)) {
+                Ok(meta) => {
+                    this.set_current(meta, path);
+                    break;
+                }
+                Err(error) => put_aside(&path, error)?,
+            }
+        }
+        Ok(this)
+    }
+
+    fn set_current(&self, meta: SnapshotMeta, path: PathBuf) {
+        let next = meta.last_log_id.map_or(0, |id| id.index + 1);
+        self.room
+            .note_snapshot(std::fs::metadata(&path).map_or(0, |found| found.len()));
+        let mut current = self.current.lock();
+        if current
+            .as_ref()
+            .is_none_or(|(old, _)| old.last_log_id <= meta.last_log_id)
+        {
+            *current = Some((meta, path));
+        }
+        drop(current);
+        self.covered.send_if_modified(|covered| {
+            let more = next > *covered;
+            *covered = next.max(*covered);
+            more
+        });
+    }
+
+    pub(super) fn covered(&self) -> watch::Receiver<u64> {
+        self.covered.subscribe()
+    }
+
+    pub(super) fn current(&self) -> Option<(SnapshotMeta, PathBuf)> {
+        self.current.lock().clone()
+    }
+
+    /// The newest snapshot, verified; if it is damaged, a new one. For a server that was away for
+    /// long.
+    pub(super) fn sound(&self, machine: &dyn StateMachine) -> Result<Option<(SnapshotMeta, PathBuf)>, SnapshotError> {
+        let Some((meta, path)) = self.current() else {
+            return Ok(None);
+        };
+        let Err(error) = self.verify(&path) else {
+            return Ok(Some((meta, path)));
+        };
+        put_aside(&path, error)?;
+        let mut current = self.current.lock();
+        if current.as_ref().is_some_and(|(_, at)| *at == path) {
+            *current = None;
+        }
+        drop(current);
+        self.build(machine).map(Some)
+    }
+
+    pub(super) fn temporary_path(&self, what: &str) -> PathBuf {
+        let number = self.temporary.fetch_add(1, Ordering::Relaxed);
+        self.directory.join(format!("{what}-{number}.tmp"))
+    }
+
+    /// Reads and checks the whole file: hash, frames, metadata.
+    pub(super) fn verify(&self, path: &Path) -> Result<SnapshotMeta, LogError> {
+        file::verify(path, self.cluster, Arc::clone(&self.sealer))
+    }
+
+    /// Exports the state into a new snapshot. Blocks until it is finished; the state machine
+    /// decides how far commands are applied meanwhile. If the disk has no room, removes the
+    /// incomplete file and starts again when there is some.
+    pub(super) fn build(&self, machine: &(impl Export + ?Sized)) -> Result<(SnapshotMeta, PathBuf), SnapshotError> {
+        loop {
+            let path = self.temporary_path("build");
+            let built = self.build_in(&path, machine);
+            if built.is_err() {
+                let _ = std::fs::remove_file(&path);
+            }
+            match &built {
+                Err(error) if error.lacks_space() && !self.room.is_closing() => {}
+                _ => return built,
+            }
+            tracing::warn!("no room for a snapshot: it is tried again later");
+            // Room may look ample and not suffice, since it also has to take the rows that change.
+            let was_short = self.room.look() != RoomLeft::Ample;
+            for _ in 0..LOOKS {
+                if (was_short && self.room.look() == RoomLeft::Ample) || self.room.is_closing() {
+                    break;
+                }
+                std::thread::sleep(LOOK_EVERY);
+            }
+        }
+    }
+
+    fn build_in(
+        &self,
+        path: &Path,
+        machine: &(impl Export + ?Sized),
+    ) -> Result<(SnapshotMeta, PathBuf), SnapshotError> {
+        let started = std::time::Instant::now();
+        let head = Head::new(self.cluster, path);
+        let id = head.snapshot_id();
+        let mut writer = FrameWriter::new(path, &self.room, head, &*self.sealer)?;
+        let mut sink = |key: &[u8], value: &[u8]| writer.row(key, value).map_err(MachineError::from);
+        let position = machine.export(&mut sink).map_err(SnapshotError::Machine)?;
+        let position: Position =
+            dfs_common::codec::decode(&position).map_err(|error| SnapshotError::Machine(error.into()))?;
+        let meta = SnapshotMeta {
+            last_log_id: position.applied,
+            last_membership: position.membership,
+            snapshot_id: id,
+        };
+        writer.finish(&meta)?;
+        let made = self.adopt(path, &meta)?;
+        tracing::info!(path = %made.display(), ms = started.elapsed().as_millis() as u64, "snapshot made");
+        Ok((meta, made))
+    }
+
+    /// Verifies a synced temporary file and gives it its final name. Then removes snapshots that
+    /// are no longer kept.
+    pub(super) fn adopt(&self, temporary: &Path, meta: &SnapshotMeta) -> Result<PathBuf, LogError> {
+        let found = self.verify(temporary)?;
+        if found != *meta {
+            return Err(LogError::rot(temporary, 0, format!("it holds {found}, not {meta}")));
+        }
+        let (index, term) = meta.last_log_id.map_or((0, 0), |id| (id.index, id.leader_id.term));
+        let path = self.directory.join(format!("snapshot-{index:016x}-{term:016x}.snap"));
+        std::fs::rename(temporary, &path).map_err(LogError::io("renaming", temporary))?;
+        sync_directory(&self.directory)?;
+        self.set_current(meta.clone(), path.clone());
+        let all = list(&self.directory, "snap")?;
+        let kept = match self.room.left() {
+            RoomLeft::Ample => KEPT,
+            RoomLeft::Short | RoomLeft::Out => 1,
+        };
+        for old in all.iter().rev().skip(kept) {
+            std::fs::remove_file(old).map_err(LogError::io("removing", old))?;
+        }
+        Ok(path)
+    }
+
+    /// A hash of the plain rows, which is the same on all servers.
+    pub(super) fn digest(&self, path: &Path) -> Result<[u8; 32], LogError> {
+        let mut reader = FrameReader::open(path, self.cluster, self.sealer.clone())?;
+        let mut hasher = blake3::Hasher::new();
+        while let Some((key, value)) = reader.row()? {
+            for part in [key, value] {
+                hasher.update(&(part.len() as u64).to_le_bytes()).update(&part);
+            }
+        }
+        Ok(hasher.finalize().into())
+    }
+
+    /// Replaces the state with the snapshot in `path`.
+    pub(super) fn import(
+        &self,
+        path: &Path,
+        meta: &SnapshotMeta,
+        machine: &dyn StateMachine,
+    ) -> Result<(), SnapshotError> {
+        let mut reader = FrameReader::open(path, self.cluster, self.sealer.clone())?;
+        let position = Position {
+            applied: meta.last_log_id,
+            membership: meta.last_membership.clone(),
+        };
+        let position = dfs_common::codec::encode(&position).map_err(|error| SnapshotError::Machine(error.into()))?;
+        machine.import(&mut reader, &position).map_err(SnapshotError::Machine)
+    }
+}
