@@ -17,7 +17,8 @@ use dfs_common::wire::meta::DiskRoom;
 use dfs_namespace::store::StoreError;
 use dfs_tasks::tolerated;
 
-use super::database::{CHECKSUM_KEY, Database, Sum, backend};
+use super::checksum::{CHECKSUM_KEY, Sum};
+use super::database::{Database, backend};
 use super::writes::Writes;
 
 /// A database is copied when it exceeds its rows by this much.

@@ -7,20 +7,21 @@
 //!
 //! sled's flush does not make the file's size durable, and its recovery may panic on damaged files.
 //! Neither matters here, since missing and broken rows are rebuilt from the log. This module only
-//! has to notice them. So every batch carries a checksum of all rows, and a database whose rows do
-//! not match it does not open. (A damaged value would not open anyway, but nobody would notice a
-//! missing row.) The checksum covers sealed bytes, so a start and a compaction decrypt nothing. It
-//! guards against accidents only; servers compare the [`digest`](super::digest).
+//! has to notice them. So every batch carries a [checksum](super::checksum) of all rows, and a
+//! database whose rows do not match it does not open.
 
+use std::fs::File;
+use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use dfs_namespace::store::StoreError;
 use dfs_tasks::tolerated;
+use rustix::fs::{Advice, fadvise};
 
+use super::checksum::{CHECKSUM_KEY, OpenError, Sum, checked_sum};
 use super::writes::{self, Writes};
 
 /// Memory for sled's page cache.
@@ -37,97 +38,11 @@ const LOCK_PATIENCE: Duration = Duration::from_secs(2);
 /// dropping a database waits at most this long.
 const CLOSES_WITHIN: Duration = Duration::from_secs(10);
 
-/// Threads that check the rows at a start. Most rows are in a few tables, so more would not help.
-const CHECKING_THREADS: usize = 4;
-
-/// Key of the checksum. It sorts after the keys of all rows.
-pub(super) const CHECKSUM_KEY: [u8; 2] = [0xff, 0x01];
+/// The kernel may ignore what one request to read ahead has beyond this.
+const READ_AHEAD_BYTES: usize = 128 << 10;
 
 /// Key of the redo record, in sled's default tree. There it shares no page with rows.
 const REDO_KEY: &[u8] = b"redo";
-
-/// What one row adds to the checksum. A batch can update a sum from its own rows alone, and the
-/// order of rows does not matter.
-fn weight(key: &[u8], sealed: &[u8]) -> u128 {
-    // In one piece, so that blake3 works on several chunks at once.
-    let hash = blake3::hash(&[&(key.len() as u64).to_le_bytes(), key, sealed].concat());
-    let mut first = [0; 16];
-    first.copy_from_slice(&hash.as_bytes()[..16]);
-    u128::from_le_bytes(first)
-}
-
-/// The checksum and the size of all rows.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Sum {
-    checksum: u128,
-    /// Size of all keys and sealed values.
-    pub(super) bytes: u64,
-}
-
-impl Sum {
-    pub(super) fn add(&mut self, key: &[u8], sealed: &[u8]) {
-        self.checksum = self.checksum.wrapping_add(weight(key, sealed));
-        self.bytes += (key.len() + sealed.len()) as u64;
-    }
-
-    pub(super) fn replace(&mut self, key: &[u8], old: Option<&[u8]>, new: Option<&[u8]>) {
-        if let Some(sealed) = old {
-            self.checksum = self.checksum.wrapping_sub(weight(key, sealed));
-            self.bytes = self.bytes.saturating_sub((key.len() + sealed.len()) as u64);
-        }
-        if let Some(sealed) = new {
-            self.add(key, sealed);
-        }
-    }
-}
-
-type OpenError = Box<dyn std::error::Error + Send + Sync>;
-
-/// Takes tables, by the first byte of their keys, until none is left, and adds up their rows.
-fn sum_of_tables(tree: &sled::Tree, next: &AtomicUsize) -> sled::Result<Sum> {
-    let mut sum = Sum::default();
-    while let Ok(table) = u8::try_from(next.fetch_add(1, Ordering::Relaxed)) {
-        let rows = match table {
-            0 => tree.range(..[1_u8]),
-            _ => tree.scan_prefix([table]),
-        };
-        for row in rows {
-            let (key, value) = row?;
-            if key != CHECKSUM_KEY {
-                sum.add(&key, &value);
-            }
-        }
-    }
-    Ok(sum)
-}
-
-/// Computes the sum of all rows, and checks it against the checksum of the last batch.
-fn checked_sum(tree: &sled::Tree) -> Result<Sum, OpenError> {
-    let next = AtomicUsize::new(0);
-    let read = || tolerated(|| sum_of_tables(tree, &next));
-    let parts = thread::scope(|scope| {
-        let spawn = |_| thread::Builder::new().spawn_scoped(scope, read).ok();
-        let others: Vec<_> = (1..CHECKING_THREADS).filter_map(spawn).collect();
-        let mut parts = vec![read()];
-        parts.extend(others.into_iter().map(|other| other.join().flatten()));
-        parts
-    });
-    let mut sum = Sum::default();
-    for part in parts {
-        let part = part.map_err(|_| "reading it panicked on damaged files")??;
-        sum.checksum = sum.checksum.wrapping_add(part.checksum);
-        sum.bytes += part.bytes;
-    }
-    let recorded = match tree.get(CHECKSUM_KEY)? {
-        Some(bytes) => u128::from_le_bytes((*bytes).try_into().map_err(|_| "its checksum has a wrong length")?),
-        None => 0,
-    };
-    if recorded == sum.checksum {
-        Ok(sum)
-    } else {
-        Err("its rows do not add up to its checksum: some are lost or damaged".into())
-    }
-}
 
 fn write_rows(tree: &sled::Tree, encoded: &[u8], step: &mut dyn FnMut()) -> sled::Result<()> {
     writes::decode(encoded)
@@ -153,6 +68,23 @@ fn remove_blobs(database: &Path) -> std::io::Result<()> {
     std::fs::read_dir(database.join("blobs"))?.try_for_each(|blob| std::fs::remove_file(blob?.path()))
 }
 
+/// Has the kernel read sled's file in order, until the result is dropped. A start reads most of it,
+/// but out of order and with few requests at a time, which leaves an SSD mostly idle.
+fn read_ahead(database: &Path) -> Option<mpsc::SyncSender<()>> {
+    let file = File::open(database.join("db")).ok()?;
+    let length = file.metadata().ok()?.len();
+    // Nothing is ever sent.
+    let (wanted, on_end) = mpsc::sync_channel(0);
+    let read = move || {
+        let offsets = (0..length).step_by(READ_AHEAD_BYTES);
+        offsets
+            .take_while(|_| on_end.try_recv() == Err(mpsc::TryRecvError::Empty))
+            .try_for_each(|at| fadvise(&file, at, NonZeroU64::new(READ_AHEAD_BYTES as u64), Advice::WillNeed))
+    };
+    thread::Builder::new().name("meta-store-read".into()).spawn(read).ok()?;
+    Some(wanted)
+}
+
 pub(super) fn backend(doing: &'static str) -> impl Fn(sled::Error) -> StoreError {
     move |source| StoreError::Backend {
         doing,
@@ -174,6 +106,7 @@ impl Database {
             .path(&path)
             .cache_capacity(CACHE_BYTES)
             .flush_every_ms(Some(FLUSH_EVERY_MS));
+        let _reading = read_ahead(&path);
         // Recovery may panic on damaged files, which only means that the database does not open.
         let start = Instant::now();
         let opened = tolerated(|| {
@@ -213,7 +146,7 @@ impl Database {
     /// Readers may see a part of them meanwhile.
     pub(super) fn commit(&self, mut rows: Writes, sum: Sum, step: &mut dyn FnMut()) -> Result<(), StoreError> {
         let (tree, database) = self.handles()?;
-        rows.push(&CHECKSUM_KEY, Some(&sum.checksum.to_le_bytes()));
+        rows.push(&CHECKSUM_KEY, Some(&sum.recorded()));
         database
             .insert(REDO_KEY, rows.as_bytes())
             .and_then(|_| write_rows(tree, rows.as_bytes(), step))
@@ -223,7 +156,7 @@ impl Database {
 
     /// Like [`Database::commit`], for a database that no start uses before it is complete.
     pub(super) fn fill(&self, mut rows: Writes, sum: Sum) -> Result<(), StoreError> {
-        rows.push(&CHECKSUM_KEY, Some(&sum.checksum.to_le_bytes()));
+        rows.push(&CHECKSUM_KEY, Some(&sum.recorded()));
         write_rows(self.tree()?, rows.as_bytes(), &mut || ()).map_err(backend("copying rows"))
     }
 
@@ -280,16 +213,6 @@ impl Drop for Database {
 
 fn is_locked(error: &sled::Error) -> bool {
     matches!(error, sled::Error::Io(error) if error.to_string().contains("could not acquire lock"))
-}
-
-/// Updates the checksum after a test has changed rows behind the store's back.
-#[cfg(test)]
-pub(crate) fn mend_checksum(tree: &sled::Tree) {
-    let mut sum = Sum::default();
-    for (key, value) in tree.iter().flatten().filter(|(key, _)| key != &CHECKSUM_KEY) {
-        sum.add(&key, &value);
-    }
-    tree.insert(CHECKSUM_KEY, &sum.checksum.to_le_bytes()).unwrap();
 }
 
 #[cfg(test)]

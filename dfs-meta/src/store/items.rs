@@ -12,7 +12,8 @@ use dfs_crypto::LtHash;
 use dfs_namespace::store::{Row, StoreError, keys};
 use sled::IVec;
 
-use super::database::{CHECKSUM_KEY, backend};
+use super::checksum::CHECKSUM_KEY;
+use super::database::backend;
 use super::{block, digest};
 
 /// Begins a block. A single row begins with a random nonce.

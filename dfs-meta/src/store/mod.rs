@@ -6,6 +6,7 @@
 //! either all rows of a batch are there or none, and no batch is there without the ones before it.
 
 mod block;
+mod checksum;
 mod compaction;
 mod database;
 mod digest;
@@ -23,7 +24,7 @@ mod write_back;
 mod writes;
 
 #[cfg(test)]
-use database::mend_checksum;
+use checksum::mend_checksum;
 pub use digest::StateDigest;
 pub use sealed::SledStore;
 pub use write_back::WriteBack;

@@ -17,8 +17,9 @@ use dfs_namespace::store::{Batch, Row, Rows, Spill, Store, StoreError, keys};
 use parking_lot::{Mutex, RwLock};
 
 use super::block::BLOCK_BYTES;
+use super::checksum::{CHECKSUM_KEY, Sum};
 use super::compaction::Compaction;
-use super::database::{CHECKSUM_KEY, Database, Sum, backend};
+use super::database::{Database, backend};
 use super::digest::{DIGEST_KEY, StateDigest};
 use super::items::{ItemChange, Items, Layout};
 use super::spill::SpillFile;
