@@ -98,6 +98,19 @@ struct KeyCache {
     /// The last revision that the metadata leader has named, and the last that was followed.
     announced: KeyRevision,
     followed: KeyRevision,
+    /// All fetches are known to be of this session, and none is due. A gateway has too many to go
+    /// through them at each keep-alive.
+    all_fresh_in: Option<SessionId>,
+}
+
+impl KeyCache {
+    fn has_old_fetch(&mut self, session: SessionId) -> bool {
+        let is_fresh = |it: &KekFetch| !it.is_due && it.claim.session == session;
+        if self.all_fresh_in != Some(session) {
+            self.all_fresh_in = self.fetched.values().all(is_fresh).then_some(session);
+        }
+        self.all_fresh_in.is_none()
+    }
 }
 
 /// The keys of a mount or a tool.
@@ -129,6 +142,7 @@ impl Keys {
                 fetched: BTreeMap::new(),
                 announced: KeyRevision(0),
                 followed: KeyRevision(0),
+                all_fresh_in: None,
             }),
             outdated: Notify::new(),
             ciphers: Mutex::new(LruCache::new(KEPT)),
@@ -200,6 +214,9 @@ impl Keys {
             let fetched = fetched.ok_or(Reason::NotFetched(binding.volume))?;
             fetched.used = Instant::now();
             fetched.is_due = fetched.current_until <= fetched.used;
+            if fetched.is_due {
+                known.all_fresh_in = None;
+            }
         } else if known.announced > KeyRevision(0) {
             return Err(Reason::NotConfigured.into());
         }
@@ -364,8 +381,10 @@ impl Keys {
 
     /// Makes the next [`Self::prepare`] fetch again, because the group has refused a new key.
     pub(crate) fn doubt(&self, volume: VolumeId) {
-        if let Some(fetched) = self.known.lock().fetched.get_mut(&volume) {
+        let mut known = self.known.lock();
+        if let Some(fetched) = known.fetched.get_mut(&volume) {
             fetched.claim.session = SessionId::SYSTEM;
+            known.all_fresh_in = None;
         }
     }
 
@@ -409,6 +428,9 @@ impl Keys {
 
     fn set(&self, volume: VolumeId, keks: Keks, fetched: Option<KekFetch>) {
         let mut known = self.known.lock();
+        if fetched.is_some_and(|it| Some(it.claim.session) != known.all_fresh_in) {
+            known.all_fresh_in = None;
+        }
         known.fetched.remove(&volume);
         known.fetched.extend(fetched.map(|fetched| (volume, fetched)));
         if known.ring.set(volume, keks) {
@@ -425,8 +447,7 @@ impl Keys {
     pub(crate) fn hear(&self, session: SessionId, announced: KeyRevision) {
         let mut known = self.known.lock();
         known.announced = known.announced.max(announced);
-        let is_old = |fetched: &KekFetch| fetched.is_due || fetched.claim.session != session;
-        if known.followed < known.announced || known.fetched.len() > VOLUMES_MAX || known.fetched.values().any(is_old) {
+        if known.followed < known.announced || known.fetched.len() > VOLUMES_MAX || known.has_old_fetch(session) {
             self.outdated.notify_one();
         }
     }
@@ -559,6 +580,44 @@ async fn present_key(leader: &Leader, session: SessionId, inode: InodeId, deadli
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_keep_alive_notices_every_fetch_that_has_become_old() {
+        use futures_util::FutureExt;
+
+        let ring = Keyring::from(dfs_crypto::RootKey::from_bytes([3; 32]));
+        let keys = Keys::new(ClusterId([1; 16]), ring, None);
+        let (first, second, volume) = (SessionId(7), SessionId(8), VolumeId::FIRST);
+        let fetch = |session| {
+            let fetched = KekFetch {
+                claim: KeyClaim {
+                    session,
+                    volume,
+                    inode: InodeId::ROOT,
+                },
+                current_until: Instant::now(),
+                is_due: false,
+                revision: KeyRevision(0),
+                used: Instant::now(),
+            };
+            keys.set(volume, Keks::default(), Some(fetched));
+        };
+        let asks_for_refresh = |session| {
+            keys.hear(session, KeyRevision(0));
+            keys.outdated().now_or_never().is_some()
+        };
+        fetch(first);
+        assert!(!asks_for_refresh(first));
+        assert!(asks_for_refresh(second) && asks_for_refresh(second));
+        fetch(second);
+        assert!(!asks_for_refresh(second));
+        keys.doubt(volume);
+        assert!(asks_for_refresh(second));
+        fetch(second);
+        assert!(!asks_for_refresh(second));
+        fetch(first);
+        assert!(asks_for_refresh(second));
+    }
 
     #[test]
     fn an_outage_of_the_key_servers_names_the_next_step_and_no_volume() {

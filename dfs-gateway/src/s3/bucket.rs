@@ -82,6 +82,8 @@ pub(super) struct Bucket {
     pub(super) store: Arc<Store>,
     pub(super) visitor: Arc<Visitor>,
     pub(super) inode: InodeId,
+    /// This request has seen that the directory has no extended attributes, and so no settings.
+    pub(super) is_bare: bool,
 }
 
 pub(super) struct Object {
@@ -149,6 +151,7 @@ impl Bucket {
             store: Arc::clone(store),
             visitor: Arc::clone(&admitted.ok_or_else(|| s3_error!(AccessDenied))?.visitor),
             inode: store.settings.root,
+            is_bare: false,
         })
     }
 
@@ -159,7 +162,9 @@ impl Bucket {
         // The shared session caches nothing, so asking for the kind would be a second request.
         let found = if self.visitor.is_sharing && !is_anonymous {
             let found = self.client().lookup(root, &name).await.if_there()?;
-            found.filter(|it| it.kind == FileKind::Directory).map(|it| it.inode)
+            found
+                .filter(|it| it.kind == FileKind::Directory)
+                .map(|it| (it.inode, !it.has_xattrs))
         } else {
             // Names of buckets are no secret in S3, and the group shows an anonymous caller no
             // missing ones.
@@ -172,10 +177,14 @@ impl Bucket {
                 return Err(s3_error!(NoSuchBucket));
             };
             let is_directory = directories.is_directory(self.client(), inode).await.if_there()?;
-            (is_directory == Some(true)).then_some(inode)
+            (is_directory == Some(true)).then_some((inode, false))
         };
-        let inode = found.ok_or_else(|| s3_error!(NoSuchBucket))?;
-        Ok(Self { inode, ..self.clone() })
+        let (inode, is_bare) = found.ok_or_else(|| s3_error!(NoSuchBucket))?;
+        Ok(Self {
+            inode,
+            is_bare,
+            ..self.clone()
+        })
     }
 
     /// Opens a bucket for a read. The shared session would ask for each name, so it looks the key
@@ -207,7 +216,14 @@ impl Bucket {
                     file,
                 ))) => {
                     let fetched = file.map(|(found, value)| self.learn(found, value.as_deref()));
-                    return Ok((Self { inode, ..self.clone() }, Some(fetched)));
+                    return Ok((
+                        Self {
+                            inode,
+                            is_bare: false,
+                            ..self.clone()
+                        },
+                        Some(fetched),
+                    ));
                 }
                 Some(None) => {}
                 _ => return Err(s3_error!(NoSuchBucket)),

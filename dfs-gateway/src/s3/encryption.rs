@@ -150,6 +150,9 @@ impl CipherContext {
 
 /// What the bucket gives objects whose requests name no encryption.
 async fn known_default(bucket: &Bucket) -> S3Result<Option<Encryption>> {
+    if bucket.is_bare {
+        return Ok(None);
+    }
     let known = bucket.store.defaults.lock().get(&bucket.inode).cloned();
     if let Some((_, known)) = known.filter(|(since, _)| since.elapsed() < DEFAULT_KEPT) {
         return Ok(known);

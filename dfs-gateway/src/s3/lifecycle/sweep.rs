@@ -235,6 +235,7 @@ impl Scan<'_> {
             store: Arc::clone(store),
             visitor: edge.caller(&identity, crate::edge::Work::Usual).await.or_s3()?,
             inode: store.settings.root,
+            is_bare: false,
         };
         let bucket = root.open(&self.target.name).await?;
         if bucket.inode != self.target.inode {
