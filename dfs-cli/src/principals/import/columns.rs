@@ -105,6 +105,13 @@ impl Columns {
         }
     }
 
+    /// The headings that name no field, for a message. One of them may be misspelt.
+    pub(super) fn ignored<'a>(&self, headings: impl Iterator<Item = &'a str>) -> Vec<String> {
+        let is_ignored = |&(at, it): &(usize, &str)| !it.is_empty() && self.0.iter().all(|&(_, taken)| taken != at);
+        let ignored = headings.enumerate().filter(is_ignored);
+        ignored.map(|(_, heading)| shown(heading)).collect()
+    }
+
     /// `cell` returns the text at a place, which is empty if the row has none.
     pub(super) fn read(&self, roster: &Roster, cell: impl Fn(usize) -> String) -> Result<ImportedUser, String> {
         let mut user: Option<ImportedUser> = None;

@@ -91,6 +91,9 @@ pub(crate) fn run(arguments: &ImportUsersArgs) -> Outcome {
     let choice = Choice::new(arguments.name_column.as_deref(), arguments.only.as_deref()).map_err(Failure::usage)?;
     let unreadable = |why: String| Failure::usage(format!("{}: {why}", path.display()));
     let mut rows = Rows::open(input, choice).map_err(unreadable)?;
+    if !rows.ignored.is_empty() {
+        output::complain(&format!("these columns are ignored: {}", rows.ignored.join(", ")));
+    }
     calling::with_admin(&show.cluster, async |admin| {
         let client = admin.client().await?;
         let (roster, progress) = (client.roster().await?, Progress::new("rows"));

@@ -97,6 +97,8 @@ pub(super) struct Rows {
     lines: Lines,
     format: Format,
     choice: Choice,
+    /// Among the headings, or the keys of the first JSON line.
+    pub(super) ignored: Vec<String>,
 }
 
 impl Rows {
@@ -112,8 +114,11 @@ impl Rows {
                 _ => break line,
             }
         };
-        let format = match first.trim_ascii_start() {
-            [b'{', ..] => Format::Json(Some(first)),
+        let (ignored, format) = match first.trim_ascii_start() {
+            [b'{', ..] => (
+                ignored_keys(&first, &choice).unwrap_or_default(),
+                Format::Json(Some(first)),
+            ),
             [b'[', ..] => return Err("it is a JSON array; make lines of it: jq -c '.[]'".to_owned()),
             [b'P', b'K', 3, 4, ..] => return Err("it is a workbook or an archive; save it as CSV".to_owned()),
             _ => {
@@ -123,10 +128,16 @@ impl Rows {
                 let headings = csv.cells(first, &mut lines)?;
                 let columns = Columns::find(headings.iter().map(String::as_str), &choice);
                 let columns = columns.map_err(|why| format!("its first line must have headings, and {why}"))?;
-                Format::Csv(Box::new(csv), columns, headings.len())
+                let ignored = columns.ignored(headings.iter().map(String::as_str));
+                (ignored, Format::Csv(Box::new(csv), columns, headings.len()))
             }
         };
-        Ok(Self { lines, format, choice })
+        Ok(Self {
+            lines,
+            format,
+            choice,
+            ignored,
+        })
     }
 
     /// # Errors
@@ -156,6 +167,13 @@ impl Rows {
             return Ok(Some((number, user)));
         }
     }
+}
+
+/// `None`: the line is bad, which its row will say.
+fn ignored_keys(line: &[u8], choice: &Choice) -> Option<Vec<String>> {
+    let object: Map<String, Value> = serde_json::from_slice(line).ok()?;
+    let keys = || object.keys().map(String::as_str);
+    Some(Columns::find(keys(), choice).ok()?.ignored(keys()))
 }
 
 fn of_json(line: &[u8], choice: &Choice, roster: &Roster) -> Result<ImportedUser, String> {
@@ -256,6 +274,17 @@ mod tests {
             (&endless, "longer than 1 MiB"),
         ] {
             assert!(read(file).unwrap_err().contains(why), "{why}");
+        }
+    }
+
+    #[test]
+    fn a_misspelt_column_is_named() {
+        for file in [
+            "name,rolse,uid,\nana,analyst,7,\n",
+            r#"{"name": "ana", "rolse": [], "uid": 7}"#,
+        ] {
+            let rows = Rows::open(Box::new(file.as_bytes()), Choice::default()).unwrap();
+            assert_eq!(rows.ignored, ["\"rolse\""], "{file}");
         }
     }
 
