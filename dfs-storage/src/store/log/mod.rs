@@ -10,6 +10,8 @@
 //! medium are unknown from then on. If a resource has merely run out, the log waits for it (see
 //! `trouble`).
 
+mod room;
+
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::io;
 use std::sync::{Arc, OnceLock};
@@ -17,7 +19,7 @@ use std::time::Duration;
 
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::storage::Origin;
-use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, DiskCall, Meaning, Scarce, SnapshotId};
+use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, DiskCall, Meaning, SnapshotId};
 use dfs_disk::{Disk, meaning};
 use parking_lot::{Condvar, Mutex, MutexGuard, RwLock};
 
@@ -26,19 +28,14 @@ use super::entry::Extent;
 use super::error::StoreError;
 use super::fault::{Fault, Shortage};
 use super::format::{
-    DATA_START, Kind, Lsn, RECORD_ALIGN_BYTES, RecordHeader, SegmentHeader, SegmentState, Sequence, is_body_of, is_run,
-    record_length_bytes,
+    DATA_START, Kind, Lsn, RECORD_ALIGN_BYTES, RecordHeader, Sequence, is_body_of, is_run, record_length_bytes,
 };
-use super::index::{Index, IndexChange, Publication, Segment, SegmentEnd, SegmentFile};
+use super::index::{Index, IndexChange, Publication, SegmentFile};
 use super::quiet::Quiet;
-use super::segments::{FreeSegment, Geometry, RESERVE_SEGMENTS, segment_name};
+use super::segments::{FreeSegment, Geometry, RESERVE_SEGMENTS};
 use super::shard_files::ShardFiles;
 use super::start::Start;
 use super::types::{StoreFormat, StoreOptions, Urgency};
-
-/// Zeros are written ahead of small records in steps of this size, or of this part of a segment.
-const CLEARED_BYTES: u32 = 128 << 10;
-const CLEARED_FRACTION: u32 = 4;
 
 /// A record to be appended; `blocks`, `first` and `last_length_bytes` as in [`RecordHeader`].
 #[derive(Clone, Copy, Debug)]
@@ -342,133 +339,6 @@ impl Log {
         state.admitted += u64::from(draft.urgency == Urgency::Data);
         state.unsynced_bytes += length as u64;
         Ok(place)
-    }
-
-    /// Writes zeros ahead of small records, so that they land in pages that are in memory and in
-    /// blocks that have been written. Otherwise the kernel reads each page of a reused segment
-    /// first, and in a new one every sync also has to record an extent.
-    fn clear_ahead(&self, state: &mut State, length: u32) -> Result<(), StoreError> {
-        static ZEROS: [u8; CLEARED_BYTES as usize] = [0; CLEARED_BYTES as usize];
-        let size = self.geometry.segment_size_bytes;
-        let step = CLEARED_BYTES.min(size / CLEARED_FRACTION);
-        if state.offset + length <= state.cleared || length > step / 4 {
-            return Ok(());
-        }
-        let from = state.offset.max(state.cleared);
-        state.cleared = ((from / step + 1) * step).min(size);
-        let zeros = &ZEROS[..(state.cleared - from) as usize];
-        match state.active.file.write_at(from.into(), &[zeros]) {
-            Err(error) if meaning(DiskCall::Write, &error) == Meaning::Broken => {
-                Err(self.refused(state, DiskCall::Write, "writing to the log", error))
-            }
-            // The record's own write waits for whatever has run out.
-            _ => Ok(()),
-        }
-    }
-
-    fn no_space(&self, state: &State) -> StoreError {
-        StoreError::NoSpace {
-            used_bytes: self.index.read().live_bytes(),
-            total_bytes: state.total_bytes(&self.geometry),
-        }
-    }
-
-    fn next_segment(&self, state: &mut State, urgency: Urgency) -> Result<(), StoreError> {
-        let keep = if urgency == Urgency::Data { RESERVE_SEGMENTS } else { 0 };
-        if state.available() <= keep {
-            return Err(self.no_space(state));
-        }
-        // Create a segment if the free ones are all reserved.
-        let must_make = state.free.len() as u32 <= keep;
-        if must_make {
-            let segment = self.make_segment(state)?;
-            state.free.push_front(segment);
-        }
-        let Some(segment) = state.free.pop_front() else {
-            return Err(self.no_space(state));
-        };
-        let previous = Lsn(state.next.0 - 1);
-        let header = SegmentHeader {
-            cluster: self.geometry.cluster,
-            node: self.geometry.node,
-            slot: segment.slot,
-            state: SegmentState::Used,
-            sequence: state.next_sequence,
-            first: state.next,
-            previous,
-            durable: state.durable,
-        };
-        let doing = "beginning a log segment";
-        let next = state.free.iter().take(self.slots_ahead()).map(|it| it.slot);
-        let admitted = self.changed_slots.lock().admit(self.disk(), segment.slot, next);
-        let opened = admitted.and_then(|()| segment.file.keep_open());
-        let opened = opened.and_then(|()| self.geometry.check_size(&*segment.file));
-        let opened = opened.map_err(|error| (DiskCall::Name, error));
-        let began = opened.and_then(|()| {
-            let written = segment.file.write_at(0, &[&header.encode()]);
-            written.map_err(|error| (DiskCall::Write, error))
-        });
-        if let Err((call, error)) = began {
-            segment.file.let_close();
-            // The segment stays free, whatever part of the header was written.
-            state.free.push_front(FreeSegment {
-                slot: segment.slot,
-                file: segment.file,
-            });
-            return Err(self.refused(state, call, doing, error));
-        }
-        let file = Arc::new(SegmentFile {
-            slot: segment.slot,
-            sequence: state.next_sequence,
-            file: segment.file,
-        });
-        state.next_sequence.0 += 1;
-        {
-            let mut index = self.index.write();
-            if let Some(old) = index.segments.get_mut(&state.active.sequence) {
-                old.sealed = Some(SegmentEnd {
-                    end: state.offset,
-                    last: previous,
-                });
-            }
-            index.segments.insert(file.sequence, Segment::new(Arc::clone(&file)));
-        }
-        if let Some(dirty) = state.dirty.iter_mut().find(|dirty| dirty.last.is_none()) {
-            dirty.last = Some(previous);
-        }
-        state.dirty.push(Dirty {
-            file: Arc::clone(&file),
-            last: None,
-        });
-        state.active.file.let_close();
-        state.active = file;
-        state.offset = DATA_START;
-        state.cleared = DATA_START;
-        Ok(())
-    }
-
-    /// Creates one more segment file.
-    pub(super) fn make_segment(&self, state: &mut State) -> Result<FreeSegment, StoreError> {
-        if state.slots >= state.max_slots {
-            return Err(self.no_space(state));
-        }
-        let slot = state.next_slot;
-        match self
-            .disk
-            .create(&segment_name(slot), u64::from(self.geometry.segment_size_bytes))
-        {
-            Ok(file) => {
-                state.slots += 1;
-                state.next_slot += 1;
-                state.disk_full = false;
-                Ok(FreeSegment { slot, file })
-            }
-            Err(error) if meaning(DiskCall::Name, &error) == Meaning::NotNow(Scarce::Space) => {
-                state.disk_full = true;
-                Err(self.no_space(state))
-            }
-            Err(error) => Err(self.refused(state, DiskCall::Name, "making a log segment", error)),
-        }
     }
 
     /// Handles the failure of a call on which no acknowledgement depends yet: the log is poisoned
