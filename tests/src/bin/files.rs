@@ -59,7 +59,11 @@ async fn change_steadily(dfs: FileSystem, slowest_ms: Arc<AtomicU64>) -> Result<
         let began = Instant::now();
         dfs.write(format!("steady/{number}"), "").await?;
         dfs.client().fsync_directory(&directory).await?;
-        slowest_ms.fetch_max(began.elapsed().as_millis() as u64, Ordering::Relaxed);
+        let took = began.elapsed();
+        slowest_ms.fetch_max(took.as_millis() as u64, Ordering::Relaxed);
+        if took > CALL_MAX {
+            println!("a call has just taken {took:.1?}");
+        }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     Ok(())
@@ -132,7 +136,8 @@ impl Run<'_> {
         })?;
         self.restart("a start with an empty disk", 0, |name| {
             cluster.kill(name);
-            shell(&format!("rm -r {}/nodes/{name}/data", cluster.data.display()));
+            // Removing gigabytes would stall the file system, which only here all servers share.
+            shell(&format!("cd {}/nodes/{name} && mv data lost", cluster.data.display()));
         })?;
         let logs = format!("{}/log/meta-*.log", cluster.data.display());
         let read = shell(&format!("grep -ho 'recovery_ms=.*' {logs} | xargs"));

@@ -10,6 +10,7 @@
 
 mod s3;
 
+use std::collections::BTreeSet;
 use std::io::{BufWriter, Write};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
@@ -35,6 +36,8 @@ use self::s3::{Gateway, Key};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const CONTENT: [u8; 1024] = [7; 1024];
+/// Every hundredth volume also has a file of this size, which is too large to be inline.
+const LARGE_BYTES: usize = 256 << 10;
 /// Calls at a time while the cluster is filled or emptied.
 const TOGETHER: usize = 64;
 /// Requests in progress. Later ones wait, which counts as their latency.
@@ -124,7 +127,15 @@ impl Run {
             inodes: None,
         };
         self.admin.set_volume(inode, VolumeChange::Limits(limits)).await?;
+        if number.is_multiple_of(100) {
+            self.dfs.write(format!("{path}/large"), vec![7; LARGE_BYTES]).await?;
+        }
         Ok(self.dfs.write(format!("{path}/file"), CONTENT).await?)
+    }
+
+    async fn stored_bytes(&self) -> Result<u64> {
+        let nodes = self.admin.status().await?.storage;
+        Ok(nodes.values().map(|node| node.used_bytes).sum())
     }
 
     /// Has the gateway fetch the keys of all volumes.
@@ -166,16 +177,21 @@ impl Run {
                     let answer = gateway.call(&key, ("GET", &format!("{bucket}/file")), &[]).await;
                     answer.is_ok_and(|(status, body)| status == 200 && body == CONTENT)
                 };
-                (due.elapsed(), is_right)
+                (due.elapsed(), is_right, number / rate)
             });
         }
         ended.extend(calls.join_all().await);
         ended.sort_unstable();
-        let (count, failed) = (ended.len(), ended.iter().filter(|(_, is_right)| !is_right).count());
+        let (count, failed) = (ended.len(), ended.iter().filter(|(_, is_right, _)| !is_right).count());
         let [p50, p99, max] = [50, 99, 100].map(|percent| ended[(count - 1) * percent / 100].0);
         let reached = count as f64 / began.elapsed().as_secs_f64();
         println!(
             "{reached:.0} of {rate} requests a second: p50 {p50:.1?}, p99 {p99:.1?}, slowest {max:.1?}; {failed} failed"
+        );
+        let slow = ended.iter().filter(|it| it.0 >= P99_MAX).map(|it| it.2);
+        println!(
+            "  requests over {P99_MAX:?} were due in seconds {:?}",
+            slow.collect::<BTreeSet<_>>()
         );
         Ok((failed == 0, p99))
     }
@@ -198,6 +214,7 @@ impl Run {
     }
 
     async fn remove_volumes(&self) -> Result<()> {
+        let full_bytes = self.stored_bytes().await?;
         each(self.volumes, async |number| {
             Ok(self.dfs.remove_dir_all(format!("volume-{number}")).await?)
         })
@@ -212,13 +229,15 @@ impl Run {
             let status = self.admin.status().await?;
             // Only the root stays.
             let files = status.inodes - 1 + status.orphans;
-            if !has_keys && files == 0 {
+            let stored = self.stored_bytes().await?;
+            if !has_keys && files == 0 && stored <= full_bytes / 100 {
+                println!("storage nodes had {full_bytes} bytes in use, and now have {stored}");
                 ensure!(self.admin.volumes().await?.is_empty(), "volumes are left");
                 return Ok(());
             }
             ensure!(
                 Instant::now() < until,
-                "keys of removed volumes are left: {has_keys}; files: {files}"
+                "keys of removed volumes are left: {has_keys}; files: {files}; bytes: {stored}"
             );
             sleep(Duration::from_secs(1)).await;
         }
