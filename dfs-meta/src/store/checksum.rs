@@ -113,7 +113,9 @@ fn sum_of_ranges(tree: &sled::Tree, ranges: &[Range], next: &AtomicUsize) -> sle
 
 /// Computes the sum of all rows, and checks it against the checksum of the last batch.
 pub(super) fn checked_sum(tree: &sled::Tree) -> Result<Sum, OpenError> {
-    let (ranges, next) = (ranges(tree)?, AtomicUsize::new(0));
+    // sled's search backwards panics on a few keys, also in a sound database.
+    let ranges = tolerated(|| ranges(tree)).unwrap_or_else(|_| Ok(vec![(Bound::Unbounded, Bound::Unbounded)]))?;
+    let next = AtomicUsize::new(0);
     let read = || tolerated(|| sum_of_ranges(tree, &ranges, &next));
     let parts = thread::scope(|scope| {
         let spawn = |_| thread::Builder::new().spawn_scoped(scope, read).ok();

@@ -119,8 +119,13 @@ impl<S: Store> State<S> {
 
     pub(super) fn begin_export_within(&self, shadow_max_bytes: usize) -> Result<Export<'_, S>, StoreError> {
         let only = self.exporting.lock();
-        let _no_import = self.applying.lock();
         let mut cache = self.cache.write();
+        // Only then: an applier may hold its lock until a snapshot has made room on the disk.
+        if self.store.is_closed() {
+            drop(cache);
+            let _imported = self.applying.lock();
+            cache = self.cache.write();
+        }
         let position = self.store.get(&keys::POSITION)?;
         cache.shadow = Some(Shadow::default());
         Ok(Export {

@@ -33,8 +33,12 @@ impl<S> Readable<S> {
         self.is_closed.store(false, Ordering::SeqCst);
     }
 
+    pub(super) fn is_closed(&self) -> bool {
+        self.is_closed.load(Ordering::SeqCst)
+    }
+
     fn whole(&self) -> Result<&S, StoreError> {
-        if self.is_closed.load(Ordering::SeqCst) {
+        if self.is_closed() {
             return Err(StoreError::Importing);
         }
         Ok(&self.inner)

@@ -53,10 +53,9 @@ pub(crate) fn read(shared: &Shared, readings: &mut Readings) {
     let leads = leadership.is_self && leadership.leader == Some(shared.me);
     readings.set(Reading::ApplySeconds, APPLY_TIME.lock().as_secs_f64());
     readings.set(Reading::Leads, f64::from(u8::from(leads)));
-    readings.set(
-        Reading::BannedServers,
-        shared.state.bans().map_or(0, |all| all.len()) as f64,
-    );
+    if let Ok(bans) = shared.state.bans() {
+        readings.set(Reading::BannedServers, bans.len() as f64);
+    }
     readings.set(
         Reading::OutvotedNodes,
         super::chains::outvoted_lately(shared).len() as f64,

@@ -15,7 +15,10 @@ const PROPOSE_DEADLINE: Duration = Duration::from_secs(2);
 
 pub(in crate::service) async fn run(shared: Arc<Shared>) {
     loop {
-        if let Err(error) = once(&shared).await {
+        // A server that imports a snapshot says that it does not lead.
+        if let Err(error) = once(&shared).await
+            && error.code != dfs_common::ErrorCode::NotLeader
+        {
             warn!(%error, "the ban of a server is not recorded yet");
         }
         tokio::time::sleep(EVERY).await;

@@ -202,3 +202,14 @@ fn an_import_refuses_readers_at_once_and_lets_an_export_wait() {
     assert_eq!(state.counts(), from.state.counts());
     assert!(state.revoked().is_ok());
 }
+
+#[test]
+fn an_export_does_not_wait_for_an_applier() {
+    let bench = Bench::new();
+    let (state, (done, on_done)) = (&bench.state, channel());
+    std::thread::scope(|scope| {
+        let _stalled = state.applying.lock();
+        scope.spawn(move || done.send(export(state).0));
+        assert!(!on_done.recv_timeout(PATIENCE).unwrap().is_empty());
+    });
+}
