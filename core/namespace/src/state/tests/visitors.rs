@@ -103,7 +103,7 @@ fn the_keys_of_a_removed_user_are_not_listed() {
     let listed = |bench: &Bench| bench.state.s3_key_page(&Query::of(None)).unwrap().entries;
     let ana = listed(&bench).into_iter().find(|it| it.token != kept).unwrap();
     super::principals::change(&mut bench, PrincipalChange::Remove(ana.id, ana.name)).unwrap();
-    assert_eq!(Vec::from_iter(listed(&bench).iter().map(|it| it.token)), [kept]);
+    assert_eq!(listed(&bench).iter().map(|it| it.token).collect::<Vec<_>>(), [kept]);
 }
 
 #[test]
