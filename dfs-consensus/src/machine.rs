@@ -30,8 +30,6 @@ pub(super) struct MachineStore {
     /// Files being received, by inode number: openraft returns only a handle, but the path is
     /// needed.
     receiving: BTreeMap<u64, PathBuf>,
-    /// The engine first asks for the snapshot at its start, when that has just been verified.
-    is_starting: bool,
 }
 
 /// Commands up to this total size are applied on the calling thread: they take little time in
@@ -97,8 +95,16 @@ impl MachineStore {
             position,
             log: log.clone(),
             receiving: BTreeMap::new(),
-            is_starting: true,
         })
+    }
+
+    /// Verifies the newest snapshot, replaces it if it is damaged, and says whether it is this one.
+    pub(super) async fn is_sound(&self, sent: &SnapshotMeta) -> Result<bool, ConsensusError> {
+        let (snapshots, machine) = (self.snapshots.clone(), self.machine.clone());
+        let sound = dfs_tasks::spawn_blocking(move || snapshots.sound(&*machine)).await;
+        Ok(sound
+            .map_err(super::error::stopped)??
+            .is_some_and(|(meta, _)| meta == *sent))
     }
 
     /// Applies the rest of the log, whether it is committed or not.
@@ -239,15 +245,10 @@ impl RaftStateMachine<TypeConfig> for MachineStore {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<TypeConfig>>, StorageError> {
-        let (snapshots, machine) = (self.snapshots.clone(), self.machine.clone());
-        let sound = if std::mem::take(&mut self.is_starting) {
-            Ok(snapshots.current())
-        } else {
-            dfs_tasks::spawn_blocking(move || snapshots.sound(&*machine))
-                .await
-                .map_err(|error| read_failed(&error))?
-        };
-        match sound.map_err(|error| read_failed(&error))? {
+        // No command is applied meanwhile, so the link that sends the snapshot verifies it.
+        let snapshots = Arc::clone(&self.snapshots);
+        let current = dfs_tasks::spawn_blocking(move || snapshots.settled()).await;
+        match current.map_err(|error| read_failed(&error))? {
             Some((meta, path)) => open_snapshot(meta, path).await.map(Some),
             None => Ok(None),
         }

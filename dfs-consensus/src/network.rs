@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use dfs_common::MetaId;
 use dfs_net::BootInstant;
+use openraft::AnyError;
 use openraft::error::{InstallSnapshotError, RPCError, RaftError, RemoteError, Unreachable};
 use openraft::impls::EmptyNode;
 use openraft::network::{Backoff, RPCOption, RaftNetwork, RaftNetworkFactory};
@@ -25,6 +26,7 @@ use super::confirm::{Confirmations, HEARTBEAT_INTERVAL_MS, leader_id};
 use super::error::Refusal;
 use super::hearing::QuorumWatch;
 use super::log::Log;
+use super::machine::MachineStore;
 use super::spares::{self, Spares};
 use super::types::command_bytes;
 use super::types::{LogId, TypeConfig, Vote};
@@ -114,6 +116,7 @@ pub(super) struct LinkFactory {
     pub(super) transport: Arc<dyn Transport>,
     pub(super) confirmations: Arc<Mutex<Confirmations>>,
     pub(super) log: Log,
+    pub(super) machine: MachineStore,
     pub(super) hearing: Arc<Mutex<QuorumWatch>>,
     pub(super) canvassed: EarlyVotes,
     pub(super) snapshot_part_deadline: Duration,
@@ -301,6 +304,13 @@ impl RaftNetwork<TypeConfig> for Link {
         option: RPCOption,
     ) -> Result<InstallSnapshotResponse<u64>, CallError<RaftError<u64, InstallSnapshotError>>> {
         self.may_speak()?;
+        if rpc.offset == 0 {
+            // The engine then begins again with the newest snapshot.
+            let sound = self.network.machine.is_sound(&rpc.meta).await;
+            if !sound.map_err(|error| Unreachable::new(&error))? {
+                return Err(Unreachable::new(&AnyError::error("the snapshot was replaced")).into());
+            }
+        }
         let deadline = if rpc.done {
             option.hard_ttl()
         } else {

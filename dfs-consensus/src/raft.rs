@@ -108,6 +108,7 @@ impl RaftConsensus {
                 transport: transport.clone(),
                 confirmations: confirmations.clone(),
                 log: log.clone(),
+                machine: machine.clone(),
                 hearing: hearing.clone(),
                 canvassed: Arc::default(),
                 snapshot_part_deadline: options.snapshot_part_deadline,

@@ -122,6 +122,36 @@ async fn a_snapshot_is_not_sent_again_because_its_import_takes_long() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn commands_are_applied_while_the_snapshot_for_a_follower_is_checked_and_replaced() {
+    let mut cluster = Cluster::new(40, 5).await;
+    cluster.propose("first").await;
+    cluster.same_everywhere(1).await;
+    cluster.nobody_joins().await;
+    let leader = cluster.leader().await;
+    let behind = (1..=3).map(MetaId).find(|id| *id != leader.me()).unwrap();
+    cluster.stop(behind).await;
+    // These are enough for one snapshot, but not for two.
+    for number in 0..50 {
+        cluster.propose(&format!("{number}")).await;
+    }
+    eventually("a purge", || leader.status().purged_index.filter(|&index| index > 20)).await;
+    let mut files = std::fs::read_dir(cluster.path(leader.me()).join("snapshots")).unwrap();
+    let path = files.next().unwrap().unwrap().path();
+    let mut bytes = std::fs::read(&path).unwrap();
+    bytes[100] ^= 1;
+    std::fs::write(&path, bytes).unwrap();
+    let machine = Arc::clone(&cluster.machines[&leader.me()]);
+    machine.0.lock().holds_exports = true;
+    cluster.start(behind, false).await.unwrap();
+    eventually("the check", || path.with_extension("damaged").exists().then_some(())).await;
+    let applied = leader.propose(b"meanwhile".to_vec(), DEADLINE).await;
+    machine.0.lock().holds_exports = false;
+    applied.unwrap();
+    cluster.same_everywhere(52).await;
+    cluster.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_snapshot_that_rotted_or_failed_is_made_again() {
     let cluster = Cluster::new(10_000, 5).await;
     cluster.propose("first").await;

@@ -86,6 +86,8 @@ pub(super) struct Snapshots {
     sealer: Arc<dyn Seal>,
     pub(crate) room: Arc<Room>,
     current: Mutex<Option<(SnapshotMeta, PathBuf)>>,
+    /// Locked while there is no snapshot, because a damaged one is replaced.
+    replacing: Mutex<()>,
     /// Entries below this index are in a verified snapshot. Shared with the log.
     covered: watch::Sender<u64>,
     temporary: AtomicU64,
@@ -166,6 +168,7 @@ impl Snapshots {
             sealer,
             room,
             current: Mutex::new(None),
+            replacing: Mutex::new(()),
             covered: watch::Sender::new(0),
             temporary: AtomicU64::new(0),
         };
@@ -212,6 +215,12 @@ impl Snapshots {
         self.current.lock().clone()
     }
 
+    /// Like [`Self::current`], but waits while a damaged one is replaced.
+    pub(super) fn settled(&self) -> Option<(SnapshotMeta, PathBuf)> {
+        let _replacing = self.replacing.lock();
+        self.current()
+    }
+
     /// The newest snapshot, verified; if it is damaged, a new one. For a server that was away for
     /// long.
     pub(super) fn sound(&self, machine: &dyn StateMachine) -> Result<Option<(SnapshotMeta, PathBuf)>, SnapshotError> {
@@ -221,12 +230,13 @@ impl Snapshots {
         let Err(error) = self.verify(&path) else {
             return Ok(Some((meta, path)));
         };
-        put_aside(&path, error)?;
-        let mut current = self.current.lock();
-        if current.as_ref().is_some_and(|(_, at)| *at == path) {
-            *current = None;
+        let _replacing = self.replacing.lock();
+        // Another caller has replaced it, or a newer one has.
+        if let Some(newer) = self.current().filter(|it| it.0 != meta) {
+            return Ok(Some(newer));
         }
-        drop(current);
+        put_aside(&path, error)?;
+        self.current.lock().take_if(|(_, at)| *at == path);
         self.build(machine).map(Some)
     }
 

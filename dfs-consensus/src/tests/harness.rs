@@ -51,6 +51,7 @@ pub(super) struct ToyMachine(pub(super) Mutex<Toy>);
 #[derive(Clone, Default)]
 pub(super) struct Toy {
     pub(super) fails_next_export: bool,
+    pub(super) holds_exports: bool,
     pub(super) next_import_takes: Duration,
     commands: Vec<Vec<u8>>,
     position: Option<Vec<u8>>,
@@ -76,6 +77,9 @@ impl StateMachine for ToyMachine {
     fn export(&self, sink: &mut RowSink<'_>) -> Result<Vec<u8>, MachineError> {
         if std::mem::take(&mut self.0.lock().fails_next_export) {
             return Err("too slow".into());
+        }
+        while self.0.lock().holds_exports {
+            std::thread::sleep(Duration::from_millis(5));
         }
         let toy = self.0.lock().clone();
         for (number, command) in toy.commands.iter().enumerate() {

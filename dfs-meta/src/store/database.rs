@@ -12,6 +12,7 @@
 
 use std::fs::File;
 use std::num::NonZeroU64;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::thread;
@@ -40,6 +41,9 @@ const CLOSES_WITHIN: Duration = Duration::from_secs(10);
 
 /// The kernel may ignore what one request to read ahead has beyond this.
 const READ_AHEAD_BYTES: usize = 128 << 10;
+
+/// No more is asked for at a time, since the syncs of other programs wait in the same queue.
+const READ_WINDOW_BYTES: u64 = 2 << 20;
 
 /// Key of the redo record, in sled's default tree. There it shares no page with rows.
 const REDO_KEY: &[u8] = b"redo";
@@ -77,9 +81,12 @@ fn read_ahead(database: &Path) -> Option<mpsc::SyncSender<()>> {
     let (wanted, on_end) = mpsc::sync_channel(0);
     let read = move || {
         let offsets = (0..length).step_by(READ_AHEAD_BYTES);
-        offsets
-            .take_while(|_| on_end.try_recv() == Err(mpsc::TryRecvError::Empty))
-            .try_for_each(|at| fadvise(&file, at, NonZeroU64::new(READ_AHEAD_BYTES as u64), Advice::WillNeed))
+        for at in offsets.take_while(|_| on_end.try_recv() == Err(mpsc::TryRecvError::Empty)) {
+            fadvise(&file, at, NonZeroU64::new(READ_AHEAD_BYTES as u64), Advice::WillNeed)?;
+            // This waits for the disk.
+            file.read_at(&mut [0], at.saturating_sub(READ_WINDOW_BYTES))?;
+        }
+        std::io::Result::Ok(())
     };
     thread::Builder::new().name("meta-store-read".into()).spawn(read).ok()?;
     Some(wanted)

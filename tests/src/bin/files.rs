@@ -136,8 +136,7 @@ impl Run<'_> {
         })?;
         self.restart("a start with an empty disk", 0, |name| {
             cluster.kill(name);
-            // Removing gigabytes would stall the file system, which only here all servers share.
-            shell(&format!("cd {}/nodes/{name} && mv data lost", cluster.data.display()));
+            shell(&format!("rm -r {}/nodes/{name}/data", cluster.data.display()));
         })?;
         let logs = format!("{}/log/meta-*.log", cluster.data.display());
         let read = shell(&format!("grep -ho 'recovery_ms=.*' {logs} | xargs"));
