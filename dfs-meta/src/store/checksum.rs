@@ -13,7 +13,7 @@ use dfs_tasks::tolerated;
 /// Threads that check the rows. Each also waits for the disk, so they help even on two cores.
 const CHECKING_THREADS: usize = 8;
 
-/// How often the keys of a table are halved. Most rows are in a few tables, which all threads share.
+/// How often the keys of a table are halved. Most rows are in a few tables.
 const HALVINGS: u32 = 5;
 
 /// Key of the checksum. It sorts after the keys of all rows.

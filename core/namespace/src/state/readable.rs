@@ -6,7 +6,8 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::machine::Cache;
+use parking_lot::RwLockWriteGuard;
+
 use crate::store::{Row, Rows, StoreError, Value};
 
 #[derive(Debug)]
@@ -24,12 +25,12 @@ impl<S> Readable<S> {
         }
     }
 
-    /// The exclusive cache shows that no reader is half done.
-    pub(super) fn close(&self, _alone: &mut Cache) {
+    /// The exclusive lock of readers shows that none is half done.
+    pub(super) fn close<T>(&self, _alone: &mut RwLockWriteGuard<'_, T>) {
         self.is_closed.store(true, Ordering::SeqCst);
     }
 
-    pub(super) fn reopen(&self, _alone: &mut Cache) {
+    pub(super) fn reopen<T>(&self, _alone: &mut RwLockWriteGuard<'_, T>) {
         self.is_closed.store(false, Ordering::SeqCst);
     }
 
