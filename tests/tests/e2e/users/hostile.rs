@@ -122,6 +122,19 @@ impl Hostile {
 
     /// Asks every storage node. The most lenient answer counts.
     pub(super) fn storage(&self, request: &StorageRequest, payload: &[Bytes]) -> Result<(), ErrorCode> {
+        let began = std::time::Instant::now();
+        loop {
+            match self.storage_once(request, payload) {
+                // A node decides nothing until a heartbeat has brought the key of capabilities.
+                Err(ErrorCode::Overloaded) if began.elapsed() < DEADLINE => {
+                    std::thread::sleep(std::time::Duration::from_millis(20));
+                }
+                decided => return decided,
+            }
+        }
+    }
+
+    fn storage_once(&self, request: &StorageRequest, payload: &[Bytes]) -> Result<(), ErrorCode> {
         self.runtime.block_on(async {
             let mut worst = ErrorCode::Unauthorized;
             for node in &self.nodes {
