@@ -80,7 +80,7 @@ pub fn found_from_state(
         }
     };
     let position = codec::encode(&position).map_err(ConsensusError::StateUnreadable)?;
-    let snapshots = options.open_snapshots()?;
+    let snapshots = options.open_snapshots(None)?;
     snapshots.build(&RenumberedState { machine, row, position })?;
     Ok(())
 }

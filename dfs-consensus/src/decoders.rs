@@ -156,21 +156,22 @@ impl StateMachine for Rows {
     }
 }
 
+fn snapshots_in(directory: &std::path::Path) -> Snapshots {
+    let room = Arc::new(crate::room::Room::open(directory));
+    Snapshots::open(directory.to_owned(), CLUSTER, Arc::new(NoSeal), room, None).unwrap()
+}
+
+fn unread_in(directory: &std::path::Path) -> Option<crate::types::SnapshotMeta> {
+    crate::snapshot::Unread::newest(directory, CLUSTER, Arc::new(NoSeal)).map(|it| it.meta)
+}
+
 #[test]
 fn snapshots() {
     let directory = tempfile::tempdir().unwrap();
-    let room = Arc::new(crate::room::Room::open(directory.path()));
-    let snapshots = Snapshots::open(
-        directory.path().join("snapshots"),
-        CLUSTER,
-        Arc::new(NoSeal),
-        room,
-        None,
-    )
-    .unwrap();
+    let snapshots = snapshots_in(directory.path());
     let (meta, path) = snapshots.build(&Rows).unwrap();
     let sample = std::fs::read(&path).unwrap();
-    let damaged = directory.path().join("damaged");
+    assert_eq!(unread_in(directory.path()).as_ref(), Some(&meta));
     let mend = |bytes: &mut [u8]| {
         if let Some((before, hash)) = bytes.split_last_chunk_mut::<32>() {
             *hash = *blake3::hash(before).as_bytes();
@@ -178,23 +179,16 @@ fn snapshots() {
     };
     // Buffers of 1 MiB, and one frame.
     decoder(&[sample], (MAX_FRAME_BYTES as u64) * 2 + (4 << 20), mend, |bytes| {
-        std::fs::write(&damaged, bytes).unwrap();
-        (snapshots.verify(&damaged), snapshots.import(&damaged, &meta, &Rows))
+        std::fs::write(&path, bytes).unwrap();
+        let unread = unread_in(directory.path());
+        (unread, snapshots.verify(&path), snapshots.import(&path, &meta, &Rows))
     });
 }
 
 #[test]
 fn any_damage_to_a_snapshot_is_rot_and_no_other_version_or_cluster() {
     let directory = tempfile::tempdir().unwrap();
-    let room = Arc::new(crate::room::Room::open(directory.path()));
-    let snapshots = Snapshots::open(
-        directory.path().join("snapshots"),
-        CLUSTER,
-        Arc::new(NoSeal),
-        room,
-        None,
-    )
-    .unwrap();
+    let snapshots = snapshots_in(directory.path());
     let (meta, path) = snapshots.build(&Rows).unwrap();
     assert_eq!(snapshots.verify(&path).unwrap(), meta);
     let sound = std::fs::read(&path).unwrap();
@@ -205,22 +199,4 @@ fn any_damage_to_a_snapshot_is_rot_and_no_other_version_or_cluster() {
         let error = snapshots.verify(&path).unwrap_err();
         assert!(matches!(error, crate::error::LogError::Rot { .. }), "{error}");
     }
-}
-
-#[test]
-fn a_snapshot_that_was_verified_ahead_is_trusted_only_while_it_is_unchanged() {
-    let directory = tempfile::tempdir().unwrap();
-    let room = Arc::new(crate::room::Room::open(directory.path()));
-    let place = directory.path().join("snapshots");
-    let ahead = || crate::snapshot::Verified::newest(&place, CLUSTER, Arc::new(NoSeal));
-    let open = |known| Snapshots::open(place.clone(), CLUSTER, Arc::new(NoSeal), Arc::clone(&room), known).unwrap();
-    assert!(ahead().is_none() && !place.exists());
-    let (meta, path) = open(None).build(&Rows).unwrap();
-    assert_eq!(open(ahead()).current(), Some((meta, path.clone())));
-    let known = ahead();
-    assert!(known.is_some());
-    let file = std::fs::File::create(&path).unwrap();
-    file.set_modified(std::time::UNIX_EPOCH).unwrap();
-    assert_eq!(open(known).current(), None);
-    assert!(path.with_extension("damaged").exists());
 }

@@ -107,6 +107,15 @@ impl MachineStore {
             .is_some_and(|(meta, _)| meta == *sent))
     }
 
+    /// Verifies the snapshot that the start has not read, and replaces it if it is damaged.
+    pub(super) async fn verify_behind(self) {
+        if let Some(unread) = self.snapshots.unread()
+            && let Err(error) = self.is_sound(unread).await
+        {
+            tracing::error!(%error, "the newest snapshot could not be verified or replaced");
+        }
+    }
+
     /// Applies the rest of the log, whether it is committed or not.
     pub(super) fn apply_all(&mut self) -> Result<(), ConsensusError> {
         let [first, end] = [self.position.applied, self.log.state().1].map(|id| id.map_or(0, |id| id.index + 1));

@@ -1,7 +1,7 @@
 //! The settings of a server in the group, and what they mean for the Raft engine.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
@@ -15,9 +15,10 @@ use super::clocks::Clocks;
 use super::confirm::{ELECTION_TIMEOUT_MAX_MS, ELECTION_TIMEOUT_MIN_MS, HEARTBEAT_INTERVAL_MS};
 use super::engine::ServiceReport;
 use super::error::{ConsensusError, LogError, stopped};
-use super::log::{Log, LogOptions};
+use super::joining;
+use super::log::{Log, LogOptions, has_segments};
 use super::room::Room;
-use super::snapshot::{Snapshots, Verified};
+use super::snapshot::{Snapshots, Unread};
 use super::state_machine::Seal;
 
 /// Size of one part of a snapshot in transfer.
@@ -56,8 +57,11 @@ pub struct RaftOptions {
     pub keep_behind_snapshot: u64,
     /// Deadline for each part of a snapshot but the last.
     pub snapshot_part_deadline: Duration,
-    verifying: Mutex<Option<JoinHandle<Option<Verified>>>>,
+    opening: Mutex<Option<JoinHandle<Result<RaftFiles, LogError>>>>,
 }
+
+/// The log, and the newest snapshot if only its metadata was read.
+type RaftFiles = (Log, Option<Unread>);
 
 impl std::fmt::Debug for RaftOptions {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -93,33 +97,55 @@ impl RaftOptions {
             snapshot_worth: 50_000,
             keep_behind_snapshot: 10_000,
             snapshot_part_deadline: Duration::from_mins(1),
-            verifying: Mutex::new(None),
+            opening: Mutex::new(None),
         }
     }
 
-    /// Begins to verify the newest snapshot in another thread, so that the caller can open the
-    /// state meanwhile. Both take seconds for each gigabyte.
-    pub fn verify_ahead(&self) {
-        let (directory, cluster, sealer) = (self.directory.join("snapshots"), self.cluster, Arc::clone(&self.sealer));
-        let thread = Builder::new().name("snapshot-verify".into());
-        *self.verifying.lock() = thread.spawn(move || Verified::newest(&directory, cluster, sealer)).ok();
+    /// Begins to open Raft's files in another thread, so that the caller can open the state
+    /// meanwhile. Both take seconds for each gigabyte. Nothing else may change those files then.
+    pub fn open_ahead(&self) {
+        let (directory, log) = (self.directory.clone(), self.log_options());
+        let open = move || {
+            let unread = Unread::newest(&directory.join("snapshots"), log.cluster, Arc::clone(&log.sealer));
+            Ok((open_raft_log(&directory, &log)?, unread))
+        };
+        *self.opening.lock() = Builder::new().name("raft-open".into()).spawn(open).ok();
     }
 
-    pub(crate) fn open_snapshots(&self) -> Result<Snapshots, LogError> {
+    pub(crate) fn open_raft_files(&self) -> Result<RaftFiles, LogError> {
+        let ahead = self.opening.lock().take().and_then(|thread| thread.join().ok());
+        ahead.unwrap_or_else(|| Ok((open_raft_log(&self.directory, &self.log_options())?, None)))
+    }
+
+    pub(crate) fn open_snapshots(&self, unread: Option<Unread>) -> Result<Snapshots, LogError> {
         let (sealer, room) = (Arc::clone(&self.sealer), Arc::clone(&self.room));
-        let verified = self.verifying.lock().take().and_then(|thread| thread.join().ok()?);
-        Snapshots::open(self.directory.join("snapshots"), self.cluster, sealer, room, verified)
+        Snapshots::open(self.directory.join("snapshots"), self.cluster, sealer, room, unread)
     }
 
-    pub(crate) fn open_log(&self) -> Result<Log, LogError> {
-        Log::open(&LogOptions {
+    pub(crate) fn log_options(&self) -> LogOptions {
+        LogOptions {
             directory: self.directory.join("log"),
             cluster: self.cluster,
             sealer: Arc::clone(&self.sealer),
             segment_size_bytes: self.segment_size_bytes,
             room: Arc::clone(&self.room),
-        })
+        }
     }
+}
+
+/// Opens the log, and marks a server that has none as joining.
+fn open_raft_log(directory: &Path, log: &LogOptions) -> Result<Log, LogError> {
+    if !log.directory.join("vote").exists() {
+        // The mark must exist before any file that looks like history.
+        joining::mark(directory)?;
+    } else if !has_segments(&log.directory)? && !joining::mark_path(directory).exists() {
+        return Err(LogError::rot(
+            &log.directory,
+            0,
+            "this server has voted, but its log is missing",
+        ));
+    }
+    Log::open(log)
 }
 
 const APPEND_MAX_MS: u64 = 3_000;

@@ -17,6 +17,7 @@ use dfs_common::{Error, MetaId};
 use dfs_metrics::{CONSENSUS, ConsensusStep};
 use dfs_net::{BootInstant, BoxFuture, wall_clock};
 use dfs_tasks::Span;
+use openraft::LogIdOptionExt;
 use openraft::error::{InitializeError, RaftError};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, VoteRequest};
 use parking_lot::Mutex;
@@ -48,8 +49,12 @@ use super::room::RoomLeft;
 use super::spares::Spares;
 use super::standing::Candidate;
 use super::state_machine::StateMachine;
-use super::types::{MAX_COMMAND_SIZE_BYTES, Raft, TypeConfig};
+use super::types::{LogId, MAX_COMMAND_SIZE_BYTES, Raft, TypeConfig};
 use crate::machine::LAST_APPLY;
+
+/// How far a follower's commit index may be ahead of what it has applied. The engine keeps all
+/// entries between them in memory, and the log arrives faster than it is applied.
+pub(super) const UNAPPLIED_MAX_BYTES: usize = 16 << 20;
 
 /// The Raft engine.
 pub struct RaftConsensus {
@@ -119,7 +124,7 @@ impl RaftConsensus {
                 log: log.clone(),
                 covered,
             };
-            let raft = start_engine(&options, network, store, machine).await?;
+            let raft = start_engine(&options, network, store, machine.clone()).await?;
             let (leadership_sender, leadership) = watch::channel(Leadership::default());
             let (proposals, proposed) = mpsc::channel(MAX_WAITING_COMMANDS);
             let (barriers, asked) = mpsc::channel(MAX_WAITING_READERS);
@@ -162,6 +167,7 @@ impl RaftConsensus {
             let turn = Turn::new(place, options.snapshot_worth);
             this.spawn(relieve(this.raft.clone(), Arc::clone(&options.room), turn));
             this.spawn(confirm_reads(this.raft.clone(), asked));
+            this.spawn(machine.verify_behind());
             Ok(this)
         })
     }
@@ -203,6 +209,11 @@ impl RaftConsensus {
 
     pub const fn me(&self) -> MetaId {
         self.me
+    }
+
+    #[cfg(test)]
+    pub(super) fn committed_index(&self) -> Option<u64> {
+        self.log.committed().map(|id| id.index)
     }
 
     /// Whether the lease allows this server to answer a read without asking the others.
@@ -270,10 +281,20 @@ impl RaftConsensus {
         Err(Refusal::Diverged)
     }
 
-    async fn handle_append(&self, request: AppendEntriesRequest<TypeConfig>) -> dfs_common::Result<Vec<u8>> {
+    /// As much of the leader's commit as [`UNAPPLIED_MAX_BYTES`] allows. Later messages repeat the
+    /// rest, and the entries are acknowledged all the same.
+    fn commit_in_reach(&self, request: &AppendEntriesRequest<TypeConfig>, last: Option<LogId>) -> Option<LogId> {
+        let next = self.raft.data_metrics().borrow().last_applied.next_index();
+        let in_log = request.leader_commit.min(request.prev_log_id);
+        let short = in_log.and_then(|upto| self.log.cut_short(next, upto, UNAPPLIED_MAX_BYTES));
+        short.or(request.leader_commit.min(last))
+    }
+
+    async fn handle_append(&self, mut request: AppendEntriesRequest<TypeConfig>) -> dfs_common::Result<Vec<u8>> {
         let (vote, committed) = (request.vote, request.leader_commit.map(|id| id.index));
         let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
         self.check_history(&request)?;
+        request.leader_commit = self.commit_in_reach(&request, last);
         let answer = self.raft.append_entries(request).await;
         if matches!(&answer, Ok(answer) if !matches!(answer, AppendEntriesResponse::HigherVote(_))) {
             let (term, leader) = leader_id(&vote);

@@ -8,8 +8,8 @@ use tokio::sync::watch;
 use super::directory::sync_directory;
 use super::error::{ConsensusError, LogError, stopped};
 use super::joining::{self, JoinState};
-use super::log::{Log, has_segments};
-use super::machine::MachineStore;
+use super::log::Log;
+use super::machine::{MachineStore, read_position};
 use super::options::RaftOptions;
 use super::state_machine::StateMachine;
 
@@ -22,18 +22,16 @@ pub(super) type DiskState = (Log, watch::Receiver<u64>, MachineStore, JoinState)
 
 /// Does everything that blocks on the disk before Raft can start.
 pub(super) fn recover(options: &RaftOptions, machine: Arc<dyn StateMachine>) -> Result<DiskState, ConsensusError> {
-    let log_directory = options.directory.join("log");
-    if !log_directory.join("vote").exists() {
-        // The mark must exist before any file that looks like history.
-        joining::mark(&options.directory)?;
-    } else if !has_segments(&log_directory)? && !joining::mark_path(&options.directory).exists() {
-        return Err(LogError::rot(&log_directory, 0, "this server has voted, but its log is missing").into());
-    }
-    let snapshots = Arc::new(options.open_snapshots()?);
-    let log = options.open_log()?;
-    let covered = snapshots.covered();
-    options.room.note_logged(log.bytes_since(*covered.borrow()));
-    let machine = MachineStore::open(machine, snapshots, &log).inspect_err(|_| log.close())?;
+    let (log, unread) = options.open_raft_files()?;
+    let open = || -> Result<_, ConsensusError> {
+        // A state that is as new as the snapshot does not need it, so that is verified later.
+        let applied = read_position(&*machine)?.applied;
+        let snapshots = options.open_snapshots(unread.filter(|it| it.meta.last_log_id <= applied))?;
+        let covered = snapshots.covered();
+        options.room.note_logged(log.bytes_since(*covered.borrow()));
+        Ok((covered, MachineStore::open(machine, Arc::new(snapshots), &log)?))
+    };
+    let (covered, machine) = open().inspect_err(|_| log.close())?;
     let joining = JoinState::open(&options.directory, Arc::clone(&options.committed));
     Ok((log, covered, machine, joining))
 }

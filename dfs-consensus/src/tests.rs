@@ -1,5 +1,6 @@
 //! Elections, snapshots and restarts in a Raft group of three servers.
 
+mod catching_up;
 pub(crate) mod harness;
 
 use std::sync::Arc;

@@ -111,8 +111,8 @@ impl Journal {
         options: &RaftOptions,
         machine: &dyn StateMachine,
     ) -> Result<(Self, Arc<Snapshots>, SavedState), ConsensusError> {
-        let snapshots = Arc::new(options.open_snapshots()?);
-        let log = options.open_log()?;
+        let snapshots = Arc::new(options.open_snapshots(None)?);
+        let log = Log::open(&options.log_options())?;
         let next_index = log.state().1.map_or(0, |id| id.index + 1);
         let mut this = Self {
             log,

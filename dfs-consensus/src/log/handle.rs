@@ -262,6 +262,20 @@ impl Log {
         count
     }
 
+    /// Where `max_bytes` of the entries from index `from` on end, if that is before `upto` and the
+    /// log has `upto`. Those entries are then in every log that has `upto`.
+    pub(crate) fn cut_short(&self, from: u64, upto: LogId, max_bytes: usize) -> Option<LogId> {
+        let table = self.shared.table.lock();
+        table.slot(upto.index).filter(|slot| slot.id == upto)?;
+        let mut total = 0;
+        let mut slots = (from.max(table.first_index())..upto.index).filter_map(|at| table.slot(at));
+        let full = slots.find(|slot| {
+            total += slot.size_bytes;
+            total >= max_bytes
+        });
+        full.map(|slot| slot.id)
+    }
+
     /// Approximate size of the entries from index `from` on.
     pub(crate) fn bytes_since(&self, from: u64) -> u64 {
         let index = self.shared.table.lock();

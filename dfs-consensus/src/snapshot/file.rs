@@ -10,7 +10,8 @@
 //! cannot be reordered or mixed.
 
 use std::fs::File;
-use std::io::{BufRead, BufReader, BufWriter, Read, Write};
+use std::io::{BufRead, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -252,6 +253,26 @@ impl FrameReader {
             self.meta = Some(dfs_common::codec::decode(&plain).map_err(|error| self.rot(error))?);
         }
         Ok(())
+    }
+
+    /// Reads the last frame alone. Its seal has its number, so the others must be counted.
+    pub(super) fn skip_to_meta(mut self) -> Result<SnapshotMeta, LogError> {
+        let mut head = [0; 8];
+        loop {
+            let read = self.file.get_ref().read_exact_at(&mut head, self.offset);
+            read.map_err(LogError::io("reading", &self.path))?;
+            if u32_at(&head, 4) != ROWS {
+                break;
+            }
+            self.offset += head.len() as u64 + u64::from(u32_at(&head, 0));
+            self.number += 1;
+        }
+        let sought = self.file.seek(SeekFrom::Start(self.offset));
+        sought.map_err(LogError::io("reading", &self.path))?;
+        self.advance()?;
+        self.meta
+            .take()
+            .ok_or_else(|| self.rot("the last frame has no metadata"))
     }
 
     /// Reads all frames, and the hash after them.

@@ -11,7 +11,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use dfs_common::{ClusterId, DiskCall};
 use parking_lot::Mutex;
@@ -85,6 +85,7 @@ pub(super) struct Snapshots {
     cluster: ClusterId,
     sealer: Arc<dyn Seal>,
     pub(crate) room: Arc<Room>,
+    unread: Option<Unread>,
     current: Mutex<Option<(SnapshotMeta, PathBuf)>>,
     /// Locked while there is no snapshot, because a damaged one is replaced.
     replacing: Mutex<()>,
@@ -120,25 +121,18 @@ fn list(directory: &Path, extension: &str) -> Result<Vec<PathBuf>, LogError> {
     Ok(found)
 }
 
-/// The newest snapshot of a directory, found sound before that is opened.
-pub(super) struct Verified {
+/// The newest snapshot of a directory. Only its metadata has been read.
+pub(super) struct Unread {
     path: PathBuf,
-    modified: SystemTime,
-    meta: SnapshotMeta,
+    pub(super) meta: SnapshotMeta,
 }
 
-impl Verified {
+impl Unread {
     /// Changes nothing, and leaves every fault to [`Snapshots::open`].
     pub(super) fn newest(directory: &Path, cluster: ClusterId, sealer: Arc<dyn Seal>) -> Option<Self> {
         let path = list(directory, "snap").ok()?.pop()?;
-        let modified = path.metadata().ok()?.modified().ok()?;
-        let meta = file::verify(&path, cluster, sealer).ok()?;
-        Some(Self { path, modified, meta })
-    }
-
-    fn is_of(&self, path: &Path) -> bool {
-        let modified = path.metadata().and_then(|it| it.modified());
-        self.path == path && modified.is_ok_and(|it| it == self.modified)
+        let meta = FrameReader::open(&path, cluster, sealer).ok()?.skip_to_meta().ok()?;
+        Some(Self { path, meta })
     }
 }
 
@@ -153,13 +147,14 @@ fn put_aside(path: &Path, error: LogError) -> Result<(), LogError> {
 }
 
 impl Snapshots {
-    /// Finds the newest sound snapshot, and removes files that a crash left incomplete.
+    /// Finds the newest sound snapshot, and removes files that a crash left incomplete. `unread`
+    /// passes for sound, as it was when it got its name.
     pub(super) fn open(
         directory: PathBuf,
         cluster: ClusterId,
         sealer: Arc<dyn Seal>,
         room: Arc<Room>,
-        mut verified: Option<Verified>,
+        unread: Option<Unread>,
     ) -> Result<Self, LogError> {
         std::fs::create_dir_all(&directory).map_err(LogError::io("creating", &directory))?;
         let this = Self {
@@ -167,6 +162,7 @@ impl Snapshots {
             cluster,
             sealer,
             room,
+            unread,
             current: Mutex::new(None),
             replacing: Mutex::new(()),
             covered: watch::Sender::new(0),
@@ -176,8 +172,8 @@ impl Snapshots {
             std::fs::remove_file(&path).map_err(LogError::io("removing", &path))?;
         }
         for path in list(&this.directory, "snap")?.into_iter().rev() {
-            let known = verified.take_if(|it| it.is_of(&path));
-            match known.map_or_else(|| this.verify(&path), |it| Ok(it.meta)) {
+            let known = this.unread.as_ref().filter(|it| it.path == path);
+            match known.map_or_else(|| this.verify(&path), |it| Ok(it.meta.clone())) {
                 Ok(meta) => {
                     this.set_current(meta, path);
                     break;
@@ -205,6 +201,11 @@ impl Snapshots {
             *covered = next.max(*covered);
             more
         });
+    }
+
+    /// The snapshot that was opened without being verified.
+    pub(super) fn unread(&self) -> Option<&SnapshotMeta> {
+        self.unread.as_ref().map(|it| &it.meta)
     }
 
     pub(super) fn covered(&self) -> watch::Receiver<u64> {

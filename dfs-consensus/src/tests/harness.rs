@@ -52,6 +52,9 @@ pub(super) struct ToyMachine(pub(super) Mutex<Toy>);
 pub(super) struct Toy {
     pub(super) fails_next_export: bool,
     pub(super) holds_exports: bool,
+    pub(super) holds_commands: bool,
+    /// The most bytes of commands that were applied at once.
+    pub(super) largest_batch: usize,
     pub(super) next_import_takes: Duration,
     commands: Vec<Vec<u8>>,
     position: Option<Vec<u8>>,
@@ -59,7 +62,11 @@ pub(super) struct Toy {
 
 impl StateMachine for ToyMachine {
     fn apply(&self, commands: &[&[u8]], position: &[u8]) -> Result<Vec<Vec<u8>>, MachineError> {
+        while self.0.lock().holds_commands {
+            dfs_tasks::inline::blocking(|| std::thread::sleep(Duration::from_millis(5)));
+        }
         let mut toy = self.0.lock();
+        toy.largest_batch = toy.largest_batch.max(commands.iter().map(|it| it.len()).sum());
         toy.position = Some(position.to_vec());
         Ok(commands
             .iter()
@@ -189,6 +196,7 @@ impl Cluster {
         options.snapshot_every = self.snapshot_every;
         options.keep_behind_snapshot = self.keep;
         options.snapshot_part_deadline = SNAPSHOT_PART_DEADLINE;
+        options.open_ahead();
         let wire = Arc::new(Wire {
             from: id,
             router: self.router.clone(),

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use dfs_common::wire::meta::MetaDamage;
 use dfs_common::wire::namespace::StatFs;
 use dfs_common::{ClusterId, MetaId, RoutingTable};
 use dfs_consensus::Consensus;
@@ -37,7 +36,7 @@ pub(super) struct Parts {
     pub(super) long_reads: LongReads,
     pub(super) routing: watch::Receiver<Arc<RoutingTable>>,
     pub(super) storage: Arc<dyn StorageCaller>,
-    pub(super) damage: Vec<MetaDamage>,
+    pub(super) damage: super::damage::Damage,
     pub(super) witness: Option<Arc<Witness>>,
     pub(super) key_reports: KeyReports,
     pub(super) credentials: Option<std::path::PathBuf>,

@@ -42,7 +42,9 @@ pub(super) async fn answer(shared: &Arc<Shared>, peer: NodeName, request: MetaRe
         return MetaResponse::Failed(refusal);
     }
     let answer = match request {
-        MetaRequest::Damage => Ok(MetaResponse::Damage(shared.damage.clone())),
+        MetaRequest::Damage => Ok(MetaResponse::Damage(dfs_tasks::inline::blocking(|| {
+            shared.damage.list()
+        }))),
         MetaRequest::Observe(question) => Ok(MetaResponse::Observed(shared.reports.lock().answer(question))),
         MetaRequest::Consensus { kind, body } => shared
             .consensus

@@ -10,6 +10,7 @@ mod chore;
 mod clock;
 mod cluster;
 mod conversion;
+mod damage;
 mod data_directory;
 mod dispatch;
 mod endorsing;

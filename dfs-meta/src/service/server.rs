@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +24,7 @@ use super::assembly::{Parts, assemble};
 use super::byzantine::Byzantine;
 use super::clock::Clock;
 use super::cluster::metrics;
+use super::damage::Damage;
 use super::data_directory::DataDirectory;
 use super::error::{StartError, Stopped};
 use super::observed::MetaMachine;
@@ -240,7 +241,7 @@ async fn start(options: MetaOptions) -> Result<MetaServer, StartError> {
             long_reads: LongReads::OnOtherThreads,
             routing: engine.machine.routing(),
             storage: Arc::new(ToStorage::new(&base.endpoint, &options.config).map_err(StartError::Credentials)?),
-            damage: base.damage.lock().clone(),
+            damage: base.damage(&data),
             witness: Some(Arc::new(witness)),
             key_reports: KeyReports::new(&options.config),
             credentials: Some(options.credentials.clone()),
@@ -371,7 +372,10 @@ impl Base {
                 Arc::new(Sealer(self.sealer()?)),
                 Arc::clone(&self.room),
             );
-            options.verify_ahead();
+            // A conversion replaces Raft's files.
+            if self.mode == Mode::Raft && !data.consensus(Mode::Byzantine).exists() {
+                options.open_ahead();
+            }
             let (store, state) = self.open_state(data).await?;
             let service_report = Arc::new(Mutex::new(self.report.clone()));
             let machine = Arc::new(MetaMachine::new(
@@ -396,7 +400,6 @@ impl Base {
                 .await
             {
                 Ok((consensus, byzantine)) => {
-                    self.note_snapshots(&data.consensus(self.mode));
                     return Ok(Engine {
                         store,
                         state,
@@ -444,26 +447,16 @@ impl Base {
         Ok((engine, Some(Arc::new(byzantine))))
     }
 
+    fn damage(&self, data: &DataDirectory) -> Damage {
+        Damage {
+            at_start: self.damage.lock().clone(),
+            snapshots: Some(data.consensus(self.mode).join("snapshots")),
+        }
+    }
+
     fn note(&self, what: String) {
         let at = self.clock.command_time();
         self.damage.lock().push(MetaDamage { at, what });
-    }
-
-    /// Reports damaged snapshots, whether this start found them or an earlier one. They were
-    /// renamed and lie beside the others.
-    fn note_snapshots(&self, consensus: &Path) {
-        let entries = std::fs::read_dir(consensus.join("snapshots"))
-            .into_iter()
-            .flatten()
-            .flatten();
-        for path in entries.map(|entry| entry.path()) {
-            if path.extension().is_some_and(|extension| extension == "damaged") {
-                self.note(format!(
-                    "{} is a damaged snapshot: renamed, and not used",
-                    path.display()
-                ));
-            }
-        }
     }
 
     async fn open_state(&self, data: &DataDirectory) -> Result<(Arc<MetaStore>, Arc<AppliedState>), StartError> {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use dfs_common::wire::byzantine::OutvotedReport;
-use dfs_common::wire::meta::{MetaDamage, MetaResponse, Notices, UpdateId};
+use dfs_common::wire::meta::{MetaResponse, Notices, UpdateId};
 use dfs_common::wire::namespace::StatFs;
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::{
@@ -108,8 +108,7 @@ pub(super) struct Shared {
     pub(super) lock_queue: Mutex<LockQueue>,
     pub(super) owner: mpsc::Sender<Ask>,
     pub(super) storage: Arc<dyn StorageCaller>,
-    /// Damage that this server found on its disk when it started.
-    pub(super) damage: Vec<MetaDamage>,
+    pub(super) damage: super::damage::Damage,
     pub(super) transactions: Mutex<super::grants::transactions::Transactions>,
     pub(super) locks_freed: tokio::sync::Notify,
     pub(super) gateways: Mutex<super::access::buckets::Gateways>,

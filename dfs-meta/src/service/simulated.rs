@@ -68,7 +68,7 @@ impl SimulatedService {
             long_reads: LongReads::InPlace,
             routing: machine.routing(),
             storage: outside,
-            damage: Vec::new(),
+            damage: super::damage::Damage::default(),
             witness: None,
             routes: Arc::clone(&machine.routes),
             byzantine: Some(Arc::new(byzantine)),

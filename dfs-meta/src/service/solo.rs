@@ -212,7 +212,7 @@ impl SoloService {
             long_reads: setup.long_reads,
             routing,
             storage: setup.storage,
-            damage: Vec::new(),
+            damage: super::damage::Damage::default(),
             witness: None,
             routes,
             byzantine: None,
