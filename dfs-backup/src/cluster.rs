@@ -87,24 +87,38 @@ impl DirectoryReader {
     }
 }
 
-/// Those of the volumes that `is_wanted`, as they are now.
-pub(crate) async fn volume_settings(
+/// Up to this many volumes are looked up one by one, since a cluster may have very many others.
+const FEW_VOLUMES: usize = 100;
+
+/// Those of these volumes that exist, except the default one.
+pub(crate) async fn volumes_among(admin: &AdminClient, wanted: BTreeSet<VolumeId>) -> Result<Vec<VolumeInfo>> {
+    let mut found = Vec::new();
+    if wanted.len() > FEW_VOLUMES {
+        found = admin.volumes().await?;
+        found.retain(|volume| wanted.contains(&volume.id));
+    } else {
+        for id in wanted {
+            found.extend(admin.volume(id).await?);
+        }
+    }
+    Ok(found)
+}
+
+pub(crate) async fn with_settings(
     admin: &AdminClient,
-    is_wanted: impl Fn(VolumeId) -> bool,
+    volumes: Vec<VolumeInfo>,
 ) -> Result<Vec<(VolumeInfo, VolumeSettings)>> {
     let (mut schedules, mut all) = (admin.protection().await?.schedules, Vec::new());
-    for volume in admin.volumes().await? {
-        if is_wanted(volume.id) {
-            let quotas = admin.quotas(volume.id).await?.into_iter();
-            let quotas = quotas.map(|(account, quota)| (account, quota.limits));
-            let settings = VolumeSettings {
-                limits: volume.limits,
-                quotas: quotas.filter(|(_, it)| *it != VolumeLimits::default()).collect(),
-                records_opens: volume.records_opens,
-                schedule: schedules.remove(&volume.id).map(|schedule| schedule.retention),
-            };
-            all.push((volume, settings));
-        }
+    for volume in volumes {
+        let quotas = admin.quotas(volume.id).await?.into_iter();
+        let quotas = quotas.map(|(account, quota)| (account, quota.limits));
+        let settings = VolumeSettings {
+            limits: volume.limits,
+            quotas: quotas.filter(|(_, it)| *it != VolumeLimits::default()).collect(),
+            records_opens: volume.records_opens,
+            schedule: schedules.remove(&volume.id).map(|schedule| schedule.retention),
+        };
+        all.push((volume, settings));
     }
     Ok(all)
 }

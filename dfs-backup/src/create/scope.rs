@@ -7,7 +7,7 @@ use dfs_common::{InodeId, Snapshot, VolumeId};
 
 use super::journal::Journal;
 use crate::changes::Changes;
-use crate::cluster::{Cluster, volume_settings};
+use crate::cluster::{Cluster, volumes_among, with_settings};
 use crate::error::Result;
 use crate::format::{Manifest, VolumeSettings};
 
@@ -42,7 +42,8 @@ pub(super) async fn find(
             .iter()
             .any(|it| (it.id, it.created_at) == (base.id, base.created_at))
     };
-    let settings = volume_settings(&cluster.admin, |volume| snapshots.iter().any(|it| it.volume == volume)).await?;
+    let volumes = volumes_among(&cluster.admin, snapshots.iter().map(|it| it.volume).collect()).await?;
+    let settings = with_settings(&cluster.admin, volumes).await?;
     let mut settings: BTreeMap<_, _> = settings.into_iter().map(|(volume, it)| (volume.id, it)).collect();
     let mut scopes = BTreeMap::new();
     for snapshot in snapshots {

@@ -68,7 +68,7 @@ pub(crate) async fn cluster_directory(
     };
     let volumes = match reach {
         Reach::OneVolume => Volumes::default(),
-        Reach::AllVolumes | Reach::Standby => Volumes::read(admin).await?,
+        Reach::AllVolumes | Reach::Standby => Volumes::read(admin, attributes.volume).await?,
     };
     let shared = Arc::new(Destination {
         cluster: Arc::clone(cluster),

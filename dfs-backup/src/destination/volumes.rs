@@ -15,8 +15,14 @@ use crate::format::VolumeSettings;
 pub(super) struct Volumes(Mutex<BTreeMap<InodeId, (VolumeId, VolumeSettings)>>);
 
 impl Volumes {
-    pub(super) async fn read(admin: &AdminClient) -> Result<Self> {
-        let all = crate::cluster::volume_settings(admin, |_| true).await?.into_iter();
+    /// All that a directory in this volume may contain. Only the default volume has others in it.
+    pub(super) async fn read(admin: &AdminClient, within: VolumeId) -> Result<Self> {
+        let volumes = if within == VolumeId::DEFAULT {
+            admin.volumes().await?
+        } else {
+            admin.volume(within).await?.into_iter().collect()
+        };
+        let all = crate::cluster::with_settings(admin, volumes).await?.into_iter();
         let all = all.map(|(volume, settings)| (volume.root, (volume.id, settings)));
         Ok(Self(Mutex::new(all.collect())))
     }
