@@ -98,8 +98,11 @@ impl MachineStore {
         })
     }
 
-    /// Verifies the newest snapshot, replaces it if it is damaged, and says whether it is this one.
+    /// Whether this is the newest snapshot, and sound. If it is damaged, it is replaced.
     pub(super) async fn is_sound(&self, sent: &SnapshotMeta) -> Result<bool, ConsensusError> {
+        if self.snapshots.current().is_some_and(|(newest, _)| newest != *sent) {
+            return Ok(false);
+        }
         let (snapshots, machine) = (self.snapshots.clone(), self.machine.clone());
         let sound = dfs_tasks::spawn_blocking(move || snapshots.sound(&*machine)).await;
         Ok(sound
@@ -256,11 +259,13 @@ impl RaftStateMachine<TypeConfig> for MachineStore {
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<TypeConfig>>, StorageError> {
         // No command is applied meanwhile, so the link that sends the snapshot verifies it.
         let snapshots = Arc::clone(&self.snapshots);
-        let current = dfs_tasks::spawn_blocking(move || snapshots.settled()).await;
-        match current.map_err(|error| read_failed(&error))? {
-            Some((meta, path)) => open_snapshot(meta, path).await.map(Some),
-            None => Ok(None),
-        }
+        let current = dfs_tasks::spawn_blocking(move || snapshots.open_current()).await;
+        let current = current.map_err(|error| read_failed(&error))?;
+        let current = current.map_err(|error| read_failed(&error))?;
+        Ok(current.map(|(meta, file)| Snapshot {
+            meta,
+            snapshot: Box::new(file.into()),
+        }))
     }
 }
 

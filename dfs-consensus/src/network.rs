@@ -133,6 +133,8 @@ pub(super) struct Link {
     answered: Option<LastAnswer>,
     /// The last commit sent to the other server, and when.
     sent_commit: Option<(LogId, Instant)>,
+    /// The snapshot that is being sent was found sound.
+    has_verified: bool,
 }
 
 /// The last request that the other server accepted on this link.
@@ -178,6 +180,7 @@ impl RaftNetworkFactory<TypeConfig> for LinkFactory {
             network: self.clone(),
             answered: None,
             sent_commit: None,
+            has_verified: false,
         }
     }
 }
@@ -303,14 +306,17 @@ impl RaftNetwork<TypeConfig> for Link {
         rpc: InstallSnapshotRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<InstallSnapshotResponse<u64>, CallError<RaftError<u64, InstallSnapshotError>>> {
-        self.may_speak()?;
-        if rpc.offset == 0 {
-            // The engine then begins again with the newest snapshot.
+        self.has_verified &= rpc.offset > 0;
+        // Not before the first part was taken, or a dead server would keep this one reading.
+        if !self.has_verified && (rpc.offset > 0 || rpc.done) {
             let sound = self.network.machine.is_sound(&rpc.meta).await;
             if !sound.map_err(|error| Unreachable::new(&error))? {
+                // The engine then begins again with the newest snapshot.
                 return Err(Unreachable::new(&AnyError::error("the snapshot was replaced")).into());
             }
+            self.has_verified = true;
         }
+        self.may_speak()?;
         let deadline = if rpc.done {
             option.hard_ttl()
         } else {

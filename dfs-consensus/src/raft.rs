@@ -49,12 +49,8 @@ use super::room::RoomLeft;
 use super::spares::Spares;
 use super::standing::Candidate;
 use super::state_machine::StateMachine;
-use super::types::{LogId, MAX_COMMAND_SIZE_BYTES, Raft, TypeConfig};
+use super::types::{LogId, MAX_COMMAND_SIZE_BYTES, Raft, TypeConfig, UNAPPLIED_MAX_BYTES};
 use crate::machine::LAST_APPLY;
-
-/// How far a follower's commit index may be ahead of what it has applied. The engine keeps all
-/// entries between them in memory, and the log arrives faster than it is applied.
-pub(super) const UNAPPLIED_MAX_BYTES: usize = 16 << 20;
 
 /// The Raft engine.
 pub struct RaftConsensus {

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use dfs_common::{MetaId, Timestamp, codec};
 use dfs_net::BootInstant;
+use openraft::LogIdOptionExt;
 use openraft::error::RaftError;
 use openraft::raft::{VoteRequest, VoteResponse};
 use parking_lot::Mutex;
@@ -18,7 +19,7 @@ use super::engine::Leadership;
 use super::joining::JoinState;
 use super::log::Log;
 use super::network::{ASK_DEADLINE, EarlyVotes, KIND_MAY_I_STAND, KIND_VOTE, Transport};
-use super::types::{Raft, Vote};
+use super::types::{Raft, UNAPPLIED_MAX_BYTES, Vote};
 
 /// Interval between checks whether it is time to stand.
 const TICK: Duration = Duration::from_millis(10);
@@ -28,6 +29,10 @@ const LEADER_TICK: Duration = Duration::from_millis(200);
 
 /// Longest pause that the others may ask for; their leases are shorter.
 const PAUSE_MAX_MS: u32 = 1_000;
+
+/// How much later a server stands that has much to apply. It would serve only after that, and the
+/// engine would read all of it into memory at once.
+const BACKLOG_DELAY: Duration = Duration::from_secs(1);
 
 pub(super) struct Candidate {
     pub(super) raft: Raft,
@@ -142,11 +147,22 @@ impl Candidate {
 
     fn is_due(&self, chance: u64) -> bool {
         let (time_to_vote, measured) = (self.log.time_to_vote(), self.transport.round_trip());
+        let delay = if self.has_backlog() {
+            BACKLOG_DELAY
+        } else {
+            Duration::ZERO
+        };
         let mut elections = self.elections.lock();
         // The link may have become slower since the last leader spoke.
         let round_trip = elections.round_trip().max(measured);
         elections.vote_takes(time_to_vote + round_trip);
-        Instant::now() >= elections.due(chance)
+        Instant::now() >= elections.due(chance) + delay
+    }
+
+    fn has_backlog(&self) -> bool {
+        let next = self.raft.data_metrics().borrow().last_applied.next_index();
+        let last = self.log.state().1;
+        last.is_some_and(|last| self.log.cut_short(next, last, UNAPPLIED_MAX_BYTES).is_some())
     }
 
     /// Asks for the votes of the next term ahead of the engine, which does not count a vote that

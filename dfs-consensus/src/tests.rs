@@ -184,6 +184,11 @@ async fn a_snapshot_that_rotted_or_failed_is_made_again() {
     machine.0.lock().fails_next_export = true;
     let (repeated, _) = crate::machine::build_gently(&snapshots, &*machine).unwrap();
     assert_eq!(repeated.last_log_id, meta.last_log_id);
+
+    std::fs::write(&at, "damaged").unwrap();
+    snapshots.room.close();
+    assert!(snapshots.sound(&*machine).unwrap().is_none());
+    assert!(at.exists());
     cluster.close().await;
 }
 

@@ -7,6 +7,10 @@ use serde::{Deserialize, Serialize};
 /// limit of a message header.
 pub const MAX_COMMAND_SIZE_BYTES: usize = 512 << 10;
 
+/// How far a follower's commit index may be ahead of what it has applied. The engine keeps all
+/// entries between them in memory, and the log arrives faster than it is applied.
+pub(super) const UNAPPLIED_MAX_BYTES: usize = 16 << 20;
+
 /// The content of one log entry: the commands that waited together. Many commands share one entry,
 /// one flush and one round of messages, because openraft waits for the flush of each entry before
 /// it handles the next.

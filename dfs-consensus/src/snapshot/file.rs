@@ -276,8 +276,13 @@ impl FrameReader {
     }
 
     /// Reads all frames, and the hash after them.
-    fn check_to_end(mut self) -> Result<SnapshotMeta, LogError> {
+    fn check_to_end(mut self, gives_up: &dyn Fn() -> bool) -> Result<SnapshotMeta, LogError> {
         let meta = loop {
+            if gives_up() {
+                return Err(LogError::io("reading", &self.path)(
+                    std::io::ErrorKind::Interrupted.into(),
+                ));
+            }
             self.advance()?;
             if let Some(meta) = self.meta.take() {
                 break meta;
@@ -337,12 +342,23 @@ fn salt(path: &Path) -> [u8; 16] {
     salt
 }
 
-/// Reads and checks the whole file: frames, metadata and hash.
-pub(super) fn verify(path: &Path, cluster: ClusterId, sealer: Arc<dyn Seal>) -> Result<SnapshotMeta, LogError> {
+/// Reads and checks the whole file: frames, metadata and hash. Fails as soon as it `gives_up`.
+pub(super) fn verify(
+    path: &Path,
+    cluster: ClusterId,
+    sealer: Arc<dyn Seal>,
+    gives_up: &dyn Fn() -> bool,
+) -> Result<SnapshotMeta, LogError> {
     FrameReader::open(path, cluster, sealer)
-        .and_then(FrameReader::check_to_end)
+        .and_then(|reader| reader.check_to_end(gives_up))
         // A damaged header must not pass for that of another version or cluster.
-        .or_else(|error| check_hash(path).and(Err(error)))
+        .or_else(|error| {
+            if gives_up() {
+                Err(error)
+            } else {
+                check_hash(path).and(Err(error))
+            }
+        })
 }
 
 fn check_hash(path: &Path) -> Result<(), LogError> {

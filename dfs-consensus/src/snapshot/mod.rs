@@ -16,6 +16,7 @@ use std::time::Duration;
 use dfs_common::{ClusterId, DiskCall};
 use parking_lot::Mutex;
 use rustix::fs::OFlags;
+use rustix::io::Errno;
 use tokio::sync::watch;
 
 #[cfg(test)]
@@ -42,15 +43,12 @@ pub(super) enum SnapshotError {
 impl SnapshotError {
     /// Whether the disk had no room for the snapshot.
     fn lacks_space(&self) -> bool {
-        let mut cause: Option<&(dyn std::error::Error + 'static)> = Some(self);
-        while let Some(error) = cause {
-            if let Some(error) = error.downcast_ref::<std::io::Error>() {
-                return lacks_space(DiskCall::Write, error);
-            }
-            cause = error.source();
-        }
-        false
+        io_cause(self).is_some_and(|error| lacks_space(DiskCall::Write, error))
     }
+}
+
+fn io_cause<'a>(error: &'a (dyn std::error::Error + 'static)) -> Option<&'a std::io::Error> {
+    std::iter::successors(Some(error), |error| error.source()).find_map(|error| error.downcast_ref())
 }
 
 impl From<SnapshotError> for crate::error::ConsensusError {
@@ -138,7 +136,8 @@ impl Unread {
 
 /// Renames a damaged snapshot and keeps it for inspection. Returns any other error to the caller.
 fn put_aside(path: &Path, error: LogError) -> Result<(), LogError> {
-    if !matches!(error, LogError::Rot { .. } | LogError::Seal { .. }) {
+    let is_bad_sector = io_cause(&error).is_some_and(|it| Errno::from_io_error(it) == Some(Errno::IO));
+    if !is_bad_sector && !matches!(error, LogError::Rot { .. } | LogError::Seal { .. }) {
         return Err(error);
     }
     tracing::error!(%error, "a snapshot is damaged and is put aside");
@@ -216,19 +215,26 @@ impl Snapshots {
         self.current.lock().clone()
     }
 
-    /// Like [`Self::current`], but waits while a damaged one is replaced.
-    pub(super) fn settled(&self) -> Option<(SnapshotMeta, PathBuf)> {
+    /// Waits while a damaged one is replaced.
+    pub(super) fn open_current(&self) -> Result<Option<(SnapshotMeta, File)>, LogError> {
         let _replacing = self.replacing.lock();
-        self.current()
+        let Some((meta, path)) = self.current() else {
+            return Ok(None);
+        };
+        Ok(Some((meta, File::open(&path).map_err(LogError::io("opening", &path))?)))
     }
 
-    /// The newest snapshot, verified; if it is damaged, a new one. For a server that was away for
-    /// long.
+    /// The newest snapshot, verified; if it is damaged, a new one. None once the server is closing.
     pub(super) fn sound(&self, machine: &dyn StateMachine) -> Result<Option<(SnapshotMeta, PathBuf)>, SnapshotError> {
         let Some((meta, path)) = self.current() else {
             return Ok(None);
         };
-        let Err(error) = self.verify(&path) else {
+        let is_closing = || self.room.is_closing();
+        let verified = file::verify(&path, self.cluster, Arc::clone(&self.sealer), &is_closing);
+        if is_closing() {
+            return Ok(None);
+        }
+        let Err(error) = verified else {
             return Ok(Some((meta, path)));
         };
         let _replacing = self.replacing.lock();
@@ -248,7 +254,7 @@ impl Snapshots {
 
     /// Reads and checks the whole file: hash, frames, metadata.
     pub(super) fn verify(&self, path: &Path) -> Result<SnapshotMeta, LogError> {
-        file::verify(path, self.cluster, Arc::clone(&self.sealer))
+        file::verify(path, self.cluster, Arc::clone(&self.sealer), &|| false)
     }
 
     /// Exports the state into a new snapshot. Blocks until it is finished; the state machine
@@ -350,5 +356,21 @@ impl Snapshots {
         };
         let position = dfs_common::codec::encode(&position).map_err(|error| SnapshotError::Machine(error.into()))?;
         machine.import(&mut reader, &position).map_err(SnapshotError::Machine)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_the_disk_cannot_read_counts_as_damaged() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("one.snap");
+        std::fs::write(&path, "").unwrap();
+        let after = |errno: Errno| put_aside(&path, LogError::io("reading", &path)(errno.into()));
+        assert!(after(Errno::MFILE).is_err() && path.exists());
+        after(Errno::IO).unwrap();
+        assert!(path.with_extension("damaged").exists());
     }
 }

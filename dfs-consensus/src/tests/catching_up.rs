@@ -6,8 +6,8 @@ use std::sync::Arc;
 use dfs_common::MetaId;
 
 use super::harness::{Cluster, eventually};
-use crate::raft::UNAPPLIED_MAX_BYTES;
-use crate::{Consensus, MAX_COMMAND_SIZE_BYTES};
+use crate::types::UNAPPLIED_MAX_BYTES;
+use crate::{Consensus, MAX_COMMAND_SIZE_BYTES, RaftConsensus};
 
 async fn a_follower(cluster: &Cluster) -> MetaId {
     cluster.propose("first").await;
@@ -18,8 +18,8 @@ async fn a_follower(cluster: &Cluster) -> MetaId {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_slow_follower_takes_the_whole_log_but_queues_only_a_part() {
-    let cluster = Cluster::new(10_000, 5).await;
+async fn a_slow_follower_takes_the_whole_log_but_queues_a_part_and_lets_the_other_lead() {
+    let mut cluster = Cluster::new(10_000, 5).await;
     let slow = a_follower(&cluster).await;
     let (machine, server) = (Arc::clone(&cluster.machines[&slow]), cluster.server(slow));
     machine.0.lock().holds_commands = true;
@@ -30,11 +30,20 @@ async fn a_slow_follower_takes_the_whole_log_but_queues_only_a_part() {
     }
     let last = cluster.leader().await.status().last_log_index;
     eventually("the whole log", || {
-        (server.status().last_log_index >= last).then_some(())
+        let has_it = |it: &Arc<RaftConsensus>| it.status().last_log_index >= last;
+        cluster.live().iter().all(has_it).then_some(())
     })
     .await;
     let queued = server.committed_index().unwrap() - server.status().last_applied_index.unwrap();
+    let first = cluster.leader().await.me();
+    cluster.stop(first).await;
+    let second = eventually("another leader", || {
+        server.leadership().borrow().leader.filter(|it| *it != first)
+    })
+    .await;
     machine.0.lock().holds_commands = false;
+    assert_ne!(second, slow);
+    cluster.start(first, false).await.unwrap();
     assert!(queued as usize <= fitting + 2, "{queued} entries");
     cluster.same_everywhere(2 * fitting + 1).await;
     assert!(machine.0.lock().largest_batch <= UNAPPLIED_MAX_BYTES + MAX_COMMAND_SIZE_BYTES);
@@ -51,12 +60,38 @@ async fn with_a_damaged_snapshot() -> (Cluster, MetaId, PathBuf) {
     cluster.same_everywhere(51).await;
     eventually("a purge", || cluster.server(follower).status().purged_index).await;
     cluster.stop(follower).await;
-    let mut files = std::fs::read_dir(cluster.path(follower).join("snapshots")).unwrap();
+    let path = damage_snapshot(&cluster, follower);
+    (cluster, follower, path)
+}
+
+fn damage_snapshot(cluster: &Cluster, server: MetaId) -> PathBuf {
+    let mut files = std::fs::read_dir(cluster.path(server).join("snapshots")).unwrap();
     let path = files.next().unwrap().unwrap().path();
     let mut bytes = std::fs::read(&path).unwrap();
     bytes[100] ^= 1;
     std::fs::write(&path, bytes).unwrap();
-    (cluster, follower, path)
+    path
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_large_snapshot_is_verified_only_for_a_server_that_answers() {
+    let mut cluster = Cluster::new(40, 5).await;
+    let away = a_follower(&cluster).await;
+    cluster.stop(away).await;
+    for _ in 0..50 {
+        cluster.propose(&"x".repeat(20_000)).await;
+    }
+    let leader = cluster.leader().await;
+    eventually("a purge", || leader.status().purged_index).await;
+    let path = damage_snapshot(&cluster, leader.me());
+    let parts = || *cluster.router.sent_parts.lock();
+    let before = parts();
+    eventually("several attempts", || (parts() > before + 10).then_some(())).await;
+    assert!(path.exists());
+    cluster.start(away, false).await.unwrap();
+    cluster.same_everywhere(51).await;
+    assert!(path.with_extension("damaged").exists());
+    cluster.close().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

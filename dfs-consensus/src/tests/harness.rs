@@ -120,6 +120,7 @@ pub(super) struct Router {
     pub(super) questions_lost: Mutex<Option<MetaId>>,
     /// Parts of snapshots that were not answered within their deadlines.
     pub(super) late_parts: Mutex<usize>,
+    pub(super) sent_parts: Mutex<usize>,
 }
 
 struct Wire {
@@ -132,6 +133,7 @@ impl Transport for Wire {
     async fn send(&self, to: MetaId, kind: u8, body: Vec<u8>, deadline: Duration) -> dfs_common::Result<Vec<u8>> {
         let away = || dfs_common::Error::new(ErrorCode::Unreachable, format!("meta-{to} is away"));
         let router = &self.router;
+        *router.sent_parts.lock() += usize::from(kind == KIND_SNAPSHOT_PART);
         let server = router.servers.lock().get(&to).cloned().ok_or_else(away)?;
         if router.cut.lock().contains(&(self.from, to)) || *router.questions_lost.lock() == Some(self.from) {
             return Err(away());
