@@ -69,13 +69,13 @@ const ALL: &[Long] = &[
     },
     Long {
         name: "users",
-        takes: "hours",
+        takes: "1 hour",
         what: "ten million users, a million S3 keys and 100,000 volumes; or fewer, with --users",
         run: |more| harness("users", more),
     },
     Long {
         name: "files",
-        takes: "hours",
+        takes: "40 min",
         what: "ten million files: starts, a new metadata server and a rotation; or fewer, with --files",
         run: |more| harness("files", more),
     },

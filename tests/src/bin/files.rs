@@ -33,6 +33,8 @@ const CALL_MAX: Duration = Duration::from_secs(1);
 const CLEAN_START_MAX: Duration = Duration::from_secs(20);
 const CRASH_START_MAX: Duration = Duration::from_mins(3);
 const KEYS_A_SECOND_MIN: f64 = 5_000.0;
+/// With fewer files, a run may end before a Raft snapshot is due and made.
+const SNAPSHOT_FILES: u64 = 3_000_000;
 
 /// Fills a volume with empty files, and restarts and replaces a metadata server. Needs root.
 #[derive(Parser)]
@@ -148,10 +150,11 @@ impl Run<'_> {
         let rotated = rotate.arg("--cluster").arg(cluster.config()).output()?;
         ensure!(rotated.status.success(), "{}", String::from_utf8_lossy(&rotated.stderr));
         let rate = files as f64 / self.report("a rotation", began)?.as_secs_f64();
-        let made = shell(&format!("grep -h 'snapshot made' {logs} | grep -o 'ms=[0-9]*' | xargs"));
-        println!("{rate:.0} keys a second; Raft snapshots were made in {}", made.trim());
+        let made = shell(&format!("sed -n 's/.*snapshot made.* ms=//p' {logs} | xargs"));
+        println!("{rate:.0} keys a second; Raft snapshots took [{}] ms", made.trim());
         Ok(clean <= CLEAN_START_MAX
             && crash <= CRASH_START_MAX
+            && (files < SNAPSHOT_FILES || !made.trim().is_empty())
             && rate >= KEYS_A_SECOND_MIN
             && self.slowest <= CALL_MAX)
     }
