@@ -18,7 +18,7 @@ use tokio::time::timeout;
 use crate::error::NetError;
 use crate::handshakes::{Handshake, Handshakes, Reputation};
 use crate::rejection::Rejection;
-use crate::transport::{self, Transports};
+use crate::transport;
 
 /// Guests that a server attends to at a time.
 const GUESTS_MAX: usize = 32;
@@ -110,7 +110,7 @@ pub async fn ask_as_guest(
     let mut config = ClientConfig::new(Arc::new(
         QuicClientConfig::try_from(tls).map_err(NetError::credentials)?,
     ));
-    config.transport_config(Transports::new().toward(address));
+    config.transport_config(transport::toward(address));
     let socket = transport::socket(transport::any_address_like(address)).await?;
     let endpoint = quinn::Endpoint::new(transport::endpoint_config(), None, socket, Arc::new(TokioRuntime));
     let endpoint = endpoint.map_err(|error| unreachable(error.into()))?;

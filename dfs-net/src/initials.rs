@@ -129,9 +129,9 @@ pub(crate) struct FilteredSocket {
 }
 
 impl FilteredSocket {
-    pub(crate) fn new(socket: Socket) -> Self {
+    pub(crate) fn new(socket: Arc<Socket>) -> Self {
         Self {
-            socket: Arc::new(socket),
+            socket,
             admissions: Mutex::new(std::array::from_fn(|_| Admission::new(Instant::now()))),
         }
     }

@@ -9,6 +9,7 @@
 mod batch;
 pub mod boot_clock;
 mod boxed;
+mod burst;
 mod connect;
 mod distance;
 pub mod endpoint;

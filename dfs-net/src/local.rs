@@ -20,7 +20,7 @@ use crate::liveness::greeting::WatchSecret;
 use crate::refusals::Refusals;
 use crate::runtime::InlineRuntime;
 use crate::socket::Socket;
-use crate::transport::{self, Transports};
+use crate::transport;
 use crate::validity::Validator;
 
 pub(crate) struct Local {
@@ -41,7 +41,6 @@ pub(crate) struct Local {
     pub(crate) refusals: Refusals,
     /// The servers that have called the certificate of this endpoint revoked or replaced.
     pub(crate) expelled_by: Mutex<BTreeSet<NodeName>>,
-    transports: Transports,
     pub(crate) presented: Mutex<TlsIdentity>,
 }
 
@@ -83,11 +82,12 @@ impl Local {
         };
         // Nothing is accepted before `accept_connections`: a process that only sends requests must
         // not collect handshakes of strangers.
-        let socket = Arc::new(FilteredSocket::new(Socket::new(socket).map_err(fail)?));
+        let socket = Arc::new(Socket::new(socket).map_err(fail)?);
+        let runtime = Arc::new(InlineRuntime(Arc::clone(&socket)));
+        let socket = Arc::new(FilteredSocket::new(socket));
         let config = transport::endpoint_config();
         let sieved = Arc::clone(&socket) as _;
-        let quic =
-            quinn::Endpoint::new_with_abstract_socket(config, None, sieved, Arc::new(InlineRuntime)).map_err(fail)?;
+        let quic = quinn::Endpoint::new_with_abstract_socket(config, None, sieved, runtime).map_err(fail)?;
         let address = quic.local_addr().map_err(fail)?;
         Ok(Self {
             quic,
@@ -103,7 +103,6 @@ impl Local {
             names: Mutex::default(),
             refusals: Refusals::default(),
             expelled_by: Mutex::default(),
-            transports: Transports::new(),
             presented,
         })
     }
@@ -117,7 +116,7 @@ impl Local {
 
     pub(crate) fn client_config(&self, toward: SocketAddr) -> ClientConfig {
         let mut config = ClientConfig::new(Arc::clone(&self.presented.lock().client) as _);
-        config.transport_config(self.transports.toward(toward));
+        config.transport_config(transport::toward(toward));
         config
     }
 
@@ -129,7 +128,7 @@ impl Local {
 
     pub(crate) fn server_config(&self, toward: SocketAddr) -> ServerConfig {
         let mut config = ServerConfig::with_crypto(Arc::clone(&self.presented.lock().server) as _);
-        config.transport_config(self.transports.toward(toward));
+        config.transport_config(transport::toward(toward));
         config
     }
 }

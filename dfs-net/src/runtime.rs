@@ -10,8 +10,9 @@ use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime};
 
 use crate::socket::Socket;
 
+/// For the endpoint with this socket.
 #[derive(Debug)]
-pub(crate) struct InlineRuntime;
+pub(crate) struct InlineRuntime(pub(crate) Arc<Socket>);
 
 impl Runtime for InlineRuntime {
     fn new_timer(&self, at: Instant) -> Pin<Box<dyn AsyncTimer>> {
@@ -19,7 +20,7 @@ impl Runtime for InlineRuntime {
     }
 
     fn spawn(&self, future: Pin<Box<dyn Future<Output = ()> + Send>>) {
-        dfs_tasks::inline::spawn(future);
+        dfs_tasks::inline::spawn(Arc::clone(&self.0).drive(future));
     }
 
     fn wrap_udp_socket(&self, socket: std::net::UdpSocket) -> io::Result<Arc<dyn AsyncUdpSocket>> {

@@ -5,6 +5,8 @@
 //! full. And a read that returns less than a whole batch has emptied the socket, so no further read
 //! has to find that out.
 
+use std::cell::RefCell;
+use std::future::poll_fn;
 use std::io::{self, IoSliceMut};
 use std::net::{SocketAddr, UdpSocket};
 use std::pin::Pin;
@@ -20,9 +22,21 @@ use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
 use crate::boxed::BoxFuture;
+use crate::burst::{Burst, TRANSMIT_DATAGRAMS};
 
 /// Pause before the next attempt to send, if the process has no descriptor to wait with.
 const FULL_PAUSE: Duration = Duration::from_millis(1);
+
+/// quinn yields after this many datagrams, although it has more.
+const POLL_DATAGRAMS: usize = 20;
+
+/// Enough to fill two calls.
+const POLLS_IN_A_ROW: usize = 4;
+
+thread_local! {
+    /// That of the task that this thread runs. quinn does not tell a socket who is sending.
+    static BURST: RefCell<Option<Burst>> = const { RefCell::new(None) };
+}
 
 #[derive(Debug)]
 pub(crate) struct Socket {
@@ -57,6 +71,42 @@ impl Socket {
         let copy = Arc::new(register(self.readable.get_ref().try_clone()?, Interest::WRITABLE)?);
         *shared = Arc::downgrade(&copy);
         Ok(copy)
+    }
+
+    fn send_now(&self, transmit: &Transmit<'_>) -> io::Result<()> {
+        // Every other error counts as a lost packet, and is not returned.
+        let sent = self.state.send(self.readable.get_ref().into(), transmit);
+        sent.inspect_err(|_| self.is_full.store(true, Ordering::Relaxed))
+    }
+
+    /// Runs one of quinn's tasks, and joins what that sends through this socket.
+    pub(crate) fn drive(self: Arc<Self>, mut task: BoxFuture<'static, ()>) -> impl Future<Output = ()> {
+        let (mut burst, mut room) = (Burst::default(), None);
+        poll_fn(move |context| {
+            let mut polled = Poll::Pending;
+            for _ in 0..POLLS_IN_A_ROW {
+                let before = burst.run_datagrams();
+                BURST.set(Some(std::mem::take(&mut burst)));
+                polled = task.as_mut().poll(context);
+                burst = BURST.take().unwrap_or_default();
+                let has_more = burst.run_datagrams() - before >= POLL_DATAGRAMS;
+                if !has_more {
+                    burst.end_run();
+                }
+                if polled.is_ready() || !has_more || !burst.is_waiting() {
+                    break;
+                }
+            }
+            while burst.flush(&|transmit| self.send_now(transmit)).is_err() {
+                let room = room.get_or_insert_with(|| Arc::clone(&self).create_io_poller());
+                if !matches!(room.as_mut().poll_writable(context), Poll::Ready(Ok(()))) {
+                    return polled;
+                }
+            }
+            // Its wait would keep asking for events.
+            room = None;
+            polled
+        })
     }
 
     /// Fails only if the runtime has ended.
@@ -106,9 +156,10 @@ impl AsyncUdpSocket for Socket {
     }
 
     fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
-        // Every other error counts as a lost packet, and is not returned.
-        let sent = self.state.send(self.readable.get_ref().into(), transmit);
-        sent.inspect_err(|_| self.is_full.store(true, Ordering::Relaxed))
+        BURST.with_borrow_mut(|burst| match burst {
+            Some(burst) => burst.add(transmit, &|transmit| self.send_now(transmit)),
+            None => self.send_now(transmit),
+        })
     }
 
     fn poll_recv(
@@ -138,7 +189,7 @@ impl AsyncUdpSocket for Socket {
     }
 
     fn max_transmit_segments(&self) -> usize {
-        self.state.max_gso_segments()
+        self.state.max_gso_segments().min(TRANSMIT_DATAGRAMS)
     }
 
     fn max_receive_segments(&self) -> usize {
@@ -152,8 +203,6 @@ impl AsyncUdpSocket for Socket {
 
 #[cfg(test)]
 mod tests {
-    use std::future::poll_fn;
-
     use super::*;
 
     fn bind() -> Arc<Socket> {

@@ -1,12 +1,12 @@
 //! QUIC parameters for loopback and for real networks.
 //!
 //! On loopback a datagram may have 65,507 bytes, which halves the CPU time per byte. Segmentation
-//! offload must be off there: ten such segments exceed the kernel's limit of 64 KiB, and quinn
+//! offload must be off there: two such segments exceed the kernel's limit of 64 KiB, and quinn
 //! treats the error as packet loss. The congestion window must also start large, because the
 //! default one deadlocks the handshake at such an MTU. On a network the MTU is discovered, and
 //! segmentation offload does the batching.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +15,7 @@ use quinn::congestion::CubicConfig;
 use quinn::{EndpointConfig, IdleTimeout, MtuDiscoveryConfig, TransportConfig, VarInt};
 use rustix::net::sockopt;
 
+use crate::burst::{CALL_MAX_BYTES, TRANSMIT_DATAGRAMS};
 use crate::error::NetError;
 
 /// A peer that is silent for this long is considered dead. QUIC sends a lost probe again by itself.
@@ -24,10 +25,8 @@ const KEEP_ALIVE: Duration = Duration::from_millis(250);
 /// Largest UDP payload of IPv4.
 const LOOPBACK_MTU: u16 = 65_507;
 
-/// Loopback carries 65,536 bytes, of which the headers of IPv6 and UDP take 48.
-const LOOPBACK_MTU_V6: u16 = 65_488;
-/// Segmentation offload sends ten segments at a time, which must fit into 64 KiB.
-const NETWORK_MTU_MAX: u16 = 6_400;
+/// What quinn sends at a time must fit into one call.
+const NETWORK_MTU_MAX: u16 = (CALL_MAX_BYTES / TRANSMIT_DATAGRAMS) as u16;
 
 /// Most requests in flight on one connection. The next one waits for a free stream.
 const STREAMS_MAX: u32 = 1024;
@@ -46,42 +45,32 @@ const NETWORK_WINDOW_BYTES: u64 = 256 << 10;
 /// Large enough for a burst of a whole connection window; otherwise loopback loses packets.
 const SOCKET_BUFFER_BYTES: usize = 16 << 20;
 
-/// Configurations for both kinds of networks.
-#[derive(Clone, Debug)]
-pub(crate) struct Transports {
-    loopback: Arc<TransportConfig>,
-    loopback_v6: Arc<TransportConfig>,
-    network: Arc<TransportConfig>,
+/// The configuration of a connection with this address.
+pub(crate) fn toward(address: SocketAddr) -> Arc<TransportConfig> {
+    let ip = address.ip().to_canonical();
+    let headers_bytes = if ip.is_ipv4() { 28 } else { 48 };
+    let mtu = route_mtu((ip, address.port()).into()).unwrap_or(u32::MAX);
+    let datagram_bytes = mtu.min(u16::MAX.into()).saturating_sub(headers_bytes) as u16;
+    // An administrator may have lowered the MTU of loopback.
+    Arc::new(if ip.is_loopback() && mtu >= u16::MAX.into() {
+        loopback(datagram_bytes)
+    } else {
+        network(datagram_bytes)
+    })
 }
 
-impl Transports {
-    pub(crate) fn new() -> Self {
-        let mut network = common();
-        let mut discovery = MtuDiscoveryConfig::default();
-        discovery.upper_bound(NETWORK_MTU_MAX);
-        let mut congestion = CubicConfig::default();
-        congestion.initial_window(NETWORK_WINDOW_BYTES);
-        network
-            .mtu_discovery_config(Some(discovery))
-            .initial_rtt(Duration::from_millis(20))
-            .congestion_controller_factory(Arc::new(congestion));
-        Self {
-            loopback: loopback(LOOPBACK_MTU),
-            loopback_v6: loopback(LOOPBACK_MTU_V6),
-            network: Arc::new(network),
-        }
-    }
-
-    pub(crate) fn toward(&self, address: SocketAddr) -> Arc<TransportConfig> {
-        let ip = address.ip().to_canonical();
-        // An administrator may have lowered the MTU of loopback.
-        let is_narrow = || route_mtu((ip, address.port()).into()).is_ok_and(|mtu| mtu < u32::from(u16::MAX));
-        Arc::clone(match ip {
-            ip if !ip.is_loopback() || is_narrow() => &self.network,
-            IpAddr::V4(_) => &self.loopback,
-            IpAddr::V6(_) => &self.loopback_v6,
-        })
-    }
+/// The path may carry less than the route, so packets begin small all the same. But no probe is
+/// lost for being larger than the route allows, which would delay the discovery.
+fn network(route_bytes: u16) -> TransportConfig {
+    let (mut config, mut congestion) = (common(), CubicConfig::default());
+    let mut discovery = MtuDiscoveryConfig::default();
+    discovery.upper_bound(route_bytes.min(NETWORK_MTU_MAX));
+    congestion.initial_window(NETWORK_WINDOW_BYTES);
+    config
+        .mtu_discovery_config(Some(discovery))
+        .initial_rtt(Duration::from_millis(20))
+        .congestion_controller_factory(Arc::new(congestion));
+    config
 }
 
 /// The MTU of the route to an address. Nothing is sent.
@@ -94,7 +83,7 @@ fn route_mtu(address: SocketAddr) -> std::io::Result<u32> {
     })
 }
 
-fn loopback(mtu: u16) -> Arc<TransportConfig> {
+fn loopback(mtu: u16) -> TransportConfig {
     let (mut config, mut congestion) = (common(), CubicConfig::default());
     congestion.initial_window(LOOPBACK_WINDOW_BYTES);
     config
@@ -103,7 +92,7 @@ fn loopback(mtu: u16) -> Arc<TransportConfig> {
         .enable_segmentation_offload(false)
         .initial_rtt(Duration::from_millis(5))
         .congestion_controller_factory(Arc::new(congestion));
-    Arc::new(config)
+    config
 }
 
 /// Any address and port in the family of this one.
