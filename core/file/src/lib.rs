@@ -1,10 +1,11 @@
 //! What a mount knows and decides about the data of one file, without I/O, clock or randomness.
 //!
-//! [`state::FileCore`] is the state of an open file. A write is first `dirty`. `blocks` plans the
-//! requests that send it, and `retry` decides what follows a failure. After its `arrival` on a
-//! chain the write is `kept` until the chain is no longer `unsynced` and the `pending` commit is
-//! done. `fate` decides whether a chain has lost it, and `errseq` who learns of a loss. Reads use
-//! `window` for read-ahead, and `seen` so that they never go back in time.
+//! [`state::FileCore`] is the state of an open file. `write_call` and `read_call` decide on a
+//! program's calls. A write is first `dirty`. `blocks` plans the requests that send it, and `retry`
+//! decides what follows a failure. After its `arrival` on a chain the write is `kept` until the
+//! chain is no longer `unsynced` and the `pending` commit is done. `fate` decides whether a chain
+//! has lost it, and `errseq` who learns of a loss. Reads use `window` for read-ahead, and `seen` so
+//! that they never go back in time.
 //!
 //! `dfs-client` owns the locks, the tasks and the network. It passes the time as an argument, and
 //! it determines the order of these steps.
@@ -28,6 +29,7 @@ pub mod kernel_pages;
 pub mod opens;
 pub mod page_time;
 pub mod pending;
+pub mod read_call;
 pub mod readers;
 pub mod retry;
 pub mod seen;
@@ -36,6 +38,7 @@ pub mod state;
 pub mod unsynced;
 pub mod watch;
 pub mod window;
+pub mod write_call;
 mod write_right;
 pub mod write_state;
 pub mod writes;

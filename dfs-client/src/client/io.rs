@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use dfs_common::wire::namespace::{Attributes, Caller};
 use dfs_common::{ErrorCode, FileHandleId, Result};
+use dfs_file::write_call::WriteKind;
 use dfs_metrics::Count;
 use tokio::time::Instant;
 
@@ -14,7 +15,7 @@ use super::{Client, detached};
 use crate::data::allocate::{Allocation, check_room};
 use crate::data::holes::Seek;
 use crate::data::share::Sharing;
-use crate::data::writer::{Origin, too_big};
+use crate::data::writer::too_big;
 use crate::kernel::Kernel;
 
 /// How long a request for the space that a file uses waits for its chains.
@@ -83,37 +84,44 @@ impl Client {
     /// Writes all of `data`. An appending handle writes at the end of the file, whatever `offset`
     /// is.
     pub async fn write(&self, handle: FileHandleId, offset: u64, data: Bytes) -> Result<u32> {
-        self.write_from(handle, (offset, &data), Origin::Call).await
+        self.write_from(handle, (offset, &data), None).await
     }
 
     /// Like [`Client::write`], at `offset` even if the handle was opened for appending.
     pub async fn write_at(&self, handle: FileHandleId, offset: u64, data: Bytes) -> Result<u32> {
-        self.write_from(handle, (offset, &data), Origin::CallAtOffset).await
+        self.write_from(handle, (offset, &data), Some(WriteKind::AtOffset))
+            .await
     }
 
     /// Like [`Client::write`], at the end even if the handle was not opened for appending. `offset`
     /// is where the caller's cache has put the data.
     pub async fn write_at_end(&self, handle: FileHandleId, offset: u64, data: Bytes) -> Result<u32> {
-        self.write_from(handle, (offset, &data), Origin::CallAtEnd).await
+        self.write_from(handle, (offset, &data), Some(WriteKind::Append)).await
     }
 
     /// Writes back pages that a program has changed through a memory mapping. Bytes that the
     /// program has not changed do not replace what other mounts have written there.
     pub async fn write_mapped(&self, handle: FileHandleId, offset: u64, data: Bytes) -> Result<u32> {
-        self.write_from(handle, (offset, &data), Origin::Mapping).await
+        self.write_from(handle, (offset, &data), Some(WriteKind::Mapping)).await
     }
 
-    async fn write_from(&self, handle: FileHandleId, bytes: (u64, &Bytes), origin: Origin) -> Result<u32> {
+    /// Without a `kind`, the handle decides whether it appends.
+    async fn write_from(&self, handle: FileHandleId, bytes: (u64, &Bytes), kind: Option<WriteKind>) -> Result<u32> {
         let handle = self.handle(handle).await?;
+        let kind = kind.unwrap_or(if handle.mode.append {
+            WriteKind::Append
+        } else {
+            WriteKind::AtOffset
+        });
         self.mount().session.check_writable([])?;
         // A paused mount still serves callbacks, for which its kernel writes pages back.
         // Their fsync waits instead.
-        let _unpaused = match origin {
-            Origin::Mapping => None,
+        let _unpaused = match kind {
+            WriteKind::Mapping => None,
             _ => Some(self.mount().session.unpaused().await),
         };
         let deadline = self.mount().deadline();
-        self.mount().write(&handle, bytes, origin, deadline).await
+        self.mount().write(&handle, bytes, kind, deadline).await
     }
 
     /// Must be called before a write by a process without privileges. The file then loses setuid

@@ -156,9 +156,9 @@ impl Mount {
         }
         let mut inner = file.inner.lock();
         let mut state = allowance.state.lock();
-        let is_granted = state.is_ample == Some(true) && state.session == Some(self.session.id());
-        state.left = state.left.checked_sub(GROWTH_BYTES).filter(|_| is_granted)?;
-        state.drawn = state.drawn.saturating_add(GROWTH_BYTES);
+        if state.is_ample != Some(true) || !state.take(self.session.id(), GROWTH_BYTES) {
+            return None;
+        }
         inner.draws_mut().for_growth = GROWTH_BYTES;
         Some(DrawnGrowth(Some(file)))
     }
@@ -178,13 +178,8 @@ impl Mount {
             return Ok(None);
         }
         let growing = end.saturating_sub(inner.drawn_to());
-        if growing > 0 {
-            let mut state = allowance.state.lock();
-            if state.session != Some(self.session.id()) || state.left < growing {
-                return Ok(None);
-            }
-            state.left -= growing;
-            state.drawn = state.drawn.saturating_add(growing);
+        if growing > 0 && !allowance.state.lock().take(self.session.id(), growing) {
+            return Ok(None);
         }
         inner.draws_mut().begin(owner, end);
         drop(inner);

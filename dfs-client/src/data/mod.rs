@@ -2,6 +2,7 @@
 
 mod after_cuts;
 pub(crate) mod allocate;
+mod buffering;
 pub(crate) mod cached;
 mod callbacks;
 pub(crate) mod commit;

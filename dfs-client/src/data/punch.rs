@@ -21,7 +21,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::waiting::{exclude_writes, join_all};
-use super::writer::{Origin, unexpected_change};
+use super::writer::unexpected_change;
 use crate::mount::reason::Reason;
 use crate::mount::state::FileState;
 use crate::mount::{Handle, Mount};
@@ -69,8 +69,13 @@ impl Mount {
             self.refresh(&handle.file, self.deadline()).await?;
             let left = end.min(handle.file.inner.lock().length()).saturating_sub(at);
             let part = zeros.slice(..zeros.len().min(left as usize));
-            self.write(handle, (at, &part), Origin::CallAtOffset, self.deadline())
-                .await?;
+            self.write(
+                handle,
+                (at, &part),
+                dfs_file::write_call::WriteKind::AtOffset,
+                self.deadline(),
+            )
+            .await?;
         }
         self.kernel_pages.forget(handle.file.inode, end);
         self.fsync(&handle.file, SyncScope::All, self.deadline()).await

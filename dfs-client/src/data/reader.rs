@@ -16,6 +16,7 @@ use dfs_common::wire::storage::BlockRun;
 use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, Error, ErrorCode, Result, StorageId};
 use dfs_crypto::block::BlockCipher;
 use dfs_file::dirty::covers;
+use dfs_file::read_call::{ReadCall, ReadPlan, ReadStep};
 use dfs_file::window::SEGMENT_SIZE_BYTES;
 use dfs_metrics::Count;
 use dfs_net::BoxFuture;
@@ -33,13 +34,6 @@ use crate::mount::{Handle, Mount};
 
 /// A commit counts as overdue this long before other mounts stop waiting for it.
 const OVERDUE_MARGIN_MS: u64 = 500;
-
-/// The state of a file when a read began.
-#[derive(Clone, Copy)]
-struct Moment {
-    generation: u64,
-    foreign: u64,
-}
 
 /// A part of a read within one chunk, at most one I/O.
 #[derive(Clone, Copy, Debug)]
@@ -74,17 +68,18 @@ impl Mount {
                 self.refresh(file, deadline).await?;
             }
             loop {
-                let cut = file.inner.lock().cut();
-                let layers = file.layers();
-                let bytes = match self.read_once(handle, offset, size, deadline).await {
-                    Err(error) if self.has_lost_base(file, &layers, &error, deadline).await => continue,
+                let Some(plan) = self.plan_read(handle, offset, size, deadline).await? else {
+                    return Ok(Bytes::new());
+                };
+                let bytes = match self.read_once(handle, offset, &plan, deadline).await {
+                    Err(error) if self.has_lost_base(file, &plan.layers, &error, deadline).await => continue,
                     read => read?,
                 };
                 // What a truncation has removed in the meantime looks like a hole.
                 if handle.mode.direct && bytes.contains(&0) {
                     self.refresh(file, deadline).await?;
                 }
-                if file.inner.lock().cut() == cut || !bytes.contains(&0) {
+                if file.inner.lock().cut() == plan.cut || !bytes.contains(&0) {
                     return Ok(bytes);
                 }
                 if Instant::now() >= deadline {
@@ -94,21 +89,57 @@ impl Mount {
         })
     }
 
-    async fn read_once(self: &Arc<Self>, handle: &Handle, offset: u64, size: u32, deadline: Instant) -> Result<Bytes> {
+    /// `None` at the end of the file.
+    async fn plan_read(
+        self: &Arc<Self>,
+        handle: &Handle,
+        offset: u64,
+        size: u32,
+        deadline: Instant,
+    ) -> Result<Option<ReadPlan>> {
         let file = &handle.file;
-        self.confirm_read(file, deadline).await?;
-        let mut length = file.inner.lock().length();
-        if offset >= length {
-            // Another mount may have extended the file since.
-            let fresh = self.fetch_attributes(file.inode, deadline).await?;
-            let mut inner = file.inner.lock();
-            inner.learn(&fresh);
-            length = inner.length();
-            if offset >= length {
-                return Ok(Bytes::new());
+        let mut call = ReadCall {
+            offset,
+            size_bytes: size.into(),
+            is_direct: handle.mode.direct,
+            confirmed: None,
+            has_asked_length: false,
+        };
+        loop {
+            let overdue_ms = self
+                .now_ms()
+                .saturating_sub(LIVE_WRITER.as_millis() as u64 - OVERDUE_MARGIN_MS);
+            let step = file.inner.lock().read(call, overdue_ms);
+            match step {
+                ReadStep::ConfirmWrites(cut) => {
+                    let (layers, turn) = (file.layers(), self.turn(file, "read", deadline).await?);
+                    let confirmed = self.confirm_kept(file, deadline).await;
+                    drop(turn);
+                    match confirmed {
+                        Ok(()) => call.confirmed = Some(cut),
+                        Err(error) if self.has_lost_base(file, &layers, &error, deadline).await => {}
+                        Err(error) => return Err(error),
+                    }
+                }
+                ReadStep::AskLength => {
+                    let fresh = self.fetch_attributes(file.inode, deadline).await?;
+                    file.inner.lock().learn(&fresh);
+                    call.has_asked_length = true;
+                }
+                ReadStep::End => return Ok(None),
+                ReadStep::Fetch(plan) => return Ok(Some(plan)),
             }
         }
-        let size = u64::from(size).min(length - offset);
+    }
+
+    async fn read_once(
+        self: &Arc<Self>,
+        handle: &Handle,
+        offset: u64,
+        plan: &ReadPlan,
+        deadline: Instant,
+    ) -> Result<Bytes> {
+        let (file, size, pieces) = (&handle.file, plan.size_bytes, &plan.pieces);
         if handle.mode.direct {
             // As on a local disk, a direct read must not return bytes that others cannot see yet,
             // and that may still be lost. The length counts buffered writes, so it was taken first.
@@ -116,58 +147,24 @@ impl Mount {
             let size = size.min(file.inner.lock().length().saturating_sub(offset));
             return self.fetch(file, offset, size, deadline).await.map(Bytes::from);
         }
-        let (pieces, moment) = {
-            let inner = file.inner.lock();
-            let moment = Moment {
-                generation: inner.generation(),
-                foreign: inner.foreign(),
-            };
-            let overdue_ms = self
-                .now_ms()
-                .saturating_sub(LIVE_WRITER.as_millis() as u64 - OVERDUE_MARGIN_MS);
-            let mut pieces = inner.kept().overdue_pieces(offset, size, overdue_ms);
-            pieces.extend(inner.dirty().pieces(offset, size));
-            (pieces, moment)
-        };
-        if covers(&pieces, offset, size) {
-            return Ok(overlay(vec![0; size as usize], offset, &pieces));
+        if covers(pieces, offset, size) {
+            return Ok(overlay(vec![0; size as usize], offset, pieces));
         }
-        let base = self.base(handle, offset, size, length, moment, deadline).await?;
+        let base = self.base(handle, offset, plan, deadline).await?;
         if pieces.is_empty() {
             return Ok(base);
         }
-        Ok(overlay(base.into(), offset, &pieces))
-    }
-
-    /// If another mount has cut the file, checks that this mount's own writes are still there
-    /// before they are read.
-    async fn confirm_read(self: &Arc<Self>, file: &Arc<FileState>, deadline: Instant) -> Result<()> {
-        let is_sure = {
-            let inner = file.inner.lock();
-            inner.kept().uncommitted_before(inner.cut()).is_empty()
-        };
-        if is_sure {
-            return Ok(());
-        }
-        let _turn = self.turn(file, "read", deadline).await?;
-        self.confirm_kept(file, deadline).await
+        Ok(overlay(base.into(), offset, pieces))
     }
 
     /// Reads from the chains, through read-ahead if the handle reads sequentially.
-    async fn base(
-        self: &Arc<Self>,
-        handle: &Handle,
-        offset: u64,
-        size: u64,
-        length: u64,
-        moment: Moment,
-        deadline: Instant,
-    ) -> Result<Bytes> {
+    async fn base(self: &Arc<Self>, handle: &Handle, offset: u64, plan: &ReadPlan, deadline: Instant) -> Result<Bytes> {
+        let (size, length) = (plan.size_bytes, plan.length_bytes);
         let file = &handle.file;
         if handle.ahead.lock().is_off {
             return self.fetch(file, offset, size, deadline).await.map(Bytes::from);
         }
-        let wanted = self.look_ahead(handle, offset, size, length, moment.generation);
+        let wanted = self.look_ahead(handle, offset, size, length, plan.generation);
         let Some(wanted) = wanted else {
             if let Some(bytes) = self.prefetched(file, (offset, size), length, deadline).await {
                 Count::ReadAheadHits.add(1);
@@ -188,7 +185,7 @@ impl Mount {
             };
             // It may have been fetched before another mount closed the file, and this mount may
             // have learned of that close while it waited.
-            let part = part.filter(|_| file.inner.lock().foreign() == moment.foreign);
+            let part = part.filter(|_| file.inner.lock().foreign() == plan.foreign);
             let range = (at - start) as usize..(upto - start) as usize;
             let part = part.filter(|bytes| bytes.len() >= range.end);
             let count = if part.is_some() {

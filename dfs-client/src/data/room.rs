@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use dfs_common::Result;
-use tokio::sync::SemaphorePermit;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
 use super::waiting::timeout;
@@ -30,6 +30,12 @@ impl Room<'_> {
 }
 
 impl Mount {
+    pub(super) fn try_reserve<'a>(&'a self, file: &'a FileState, size: usize) -> Option<Room<'a>> {
+        let take = |room: &'a Semaphore| room.try_acquire_many(size as u32).ok();
+        let permits = vec![take(&file.dirty_room)?, take(&self.dirty_room)?];
+        Some(Room { permits })
+    }
+
     /// Waits until there is room for a write of this size.
     pub(super) async fn reserve<'a>(
         self: &'a Arc<Self>,

@@ -10,6 +10,14 @@ use parking_lot::Mutex;
 #[derive(Debug, Default)]
 pub(crate) struct Allowances(pub(crate) Mutex<BTreeMap<(VolumeId, Owner), Arc<Allowance>>>);
 
+impl Allowances {
+    /// Takes all of `bytes`, or nothing.
+    pub(crate) fn take(&self, of: (VolumeId, Owner), session: SessionId, bytes: u64) -> bool {
+        let all = self.0.lock();
+        all.get(&of).is_some_and(|it| it.state.lock().take(session, bytes))
+    }
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Allowance {
     pub(crate) state: Mutex<State>,
@@ -30,4 +38,16 @@ pub(crate) struct State {
     pub(crate) is_ample: Option<bool>,
     /// When it was last returned to a full volume.
     pub(crate) yielded: Option<tokio::time::Instant>,
+}
+
+impl State {
+    /// Takes all of `bytes`, or nothing.
+    pub(crate) fn take(&mut self, session: SessionId, bytes: u64) -> bool {
+        let has_them = self.session == Some(session) && self.left >= bytes;
+        if has_them {
+            self.left -= bytes;
+            self.drawn = self.drawn.saturating_add(bytes);
+        }
+        has_them
+    }
 }

@@ -160,19 +160,12 @@ async fn two_mounts_write_different_bytes_of_one_block() {
         ..OpenMode::default()
     };
     let (_, hb, _) = b.open(inode, mode).await.unwrap();
-    let one = async {
-        for i in 0..100_u64 {
-            a.write(ha, i * 2, Bytes::from_static(&[1])).await.unwrap();
-            a.fsync(ha, SyncScope::All).await.unwrap();
-        }
-    };
-    let two = async {
-        for i in 0..100_u64 {
-            b.write(hb, i * 2 + 1, Bytes::from_static(&[2])).await.unwrap();
-            b.fsync(hb, SyncScope::All).await.unwrap();
-        }
-    };
-    tokio::join!(one, two);
+    for i in 0..100_u64 {
+        a.write(ha, i * 2, Bytes::from_static(&[1])).await.unwrap();
+        b.write(hb, i * 2 + 1, Bytes::from_static(&[2])).await.unwrap();
+        // Both begin together in every round, so that they read the same base.
+        tokio::try_join!(a.fsync(ha, SyncScope::All), b.fsync(hb, SyncScope::All)).unwrap();
+    }
     let data = whole(&a, inode).await;
     for i in 0..100 {
         assert_eq!(&data[i * 2..i * 2 + 2], &[1, 2], "pair {i}");

@@ -10,6 +10,8 @@ use crate::budget::Budget;
 use crate::dirty::{FLUSH_AGE_MS, Slab};
 use crate::pending::{CommitReason, Lengths};
 
+mod calls;
+
 fn inner() -> FileCore {
     let zero = Timestamp::default();
     let attributes = Attributes {
@@ -33,6 +35,23 @@ fn inner() -> FileCore {
         rights: None,
     };
     FileCore::new(attributes, &Layout::new(ChainTableId(1), 0), Some(5))
+}
+
+fn file_attributes() -> dfs_common::wire::namespace::FileAttributes {
+    dfs_common::wire::namespace::FileAttributes {
+        data: dfs_common::DataId::default(),
+        layout: Layout::new(ChainTableId(1), 0),
+        key: dfs_common::wire::namespace::WrappedKey {
+            kek_version: 1,
+            bytes: Vec::new(),
+        },
+        versions: dfs_common::VersionVector::default(),
+        cut: CutEpoch(2),
+        cuts: LastCuts::default(),
+        sparse: false,
+        layers: dfs_common::clone::Layers::default(),
+        placement: dfs_common::inline::Placement::Chains,
+    }
 }
 
 /// Acknowledges a write that ends at `end`.
@@ -296,20 +315,7 @@ fn after_a_hold_is_lost_everything_is_told_again_unless_the_file_was_cut() {
     assert_eq!((lost.length(), lost.is_quiet()), (200, false));
     assert_eq!(lost.commit(Lengths::Committed).unwrap().0.extend_to_bytes, Some(200));
     // Everything was promised, and others have cut the file since.
-    fresh.file = Some(dfs_common::wire::namespace::FileAttributes {
-        data: dfs_common::DataId::default(),
-        layout: Layout::new(ChainTableId(1), 0),
-        key: dfs_common::wire::namespace::WrappedKey {
-            kek_version: 1,
-            bytes: Vec::new(),
-        },
-        versions: dfs_common::VersionVector::default(),
-        cut: CutEpoch(2),
-        cuts: LastCuts::default(),
-        sparse: false,
-        layers: dfs_common::clone::Layers::default(),
-        placement: dfs_common::inline::Placement::Chains,
-    });
+    fresh.file = Some(file_attributes());
     let mut lost = growing();
     arrive(&mut lost, 200);
     assert!(lost.promise(Some(hold(1))));
