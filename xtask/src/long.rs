@@ -288,6 +288,17 @@ const ALL: &[Long] = &[
         },
     },
     Long {
+        name: "lossy",
+        takes: "25 min",
+        what: "builds aee6836f, and compares large files over links with a limited rate, a small queue and 1 % loss",
+        run: |_| {
+            crate::tools::install_packagers(&[("tc", "iproute2"), ("nft", "nftables"), ("jq", "jq")])?;
+            let mut script = run::command(run::root().join("tests/suites/machines/lossy.sh"), "");
+            script.env("DFS_RELEASE", releases::build(releases::LATEST)?);
+            run::run(script.env("DFS_BINARY", crate::build::shipped_program()?))
+        },
+    },
+    Long {
         name: "exports",
         takes: "3 min",
         what: "NFS and SMB clients on two servers each, while a storage node is killed; smbprotocol is from PyPI",
