@@ -53,7 +53,9 @@ says 'other servers are in use' on 2 dfs machine start
 on 2 dfs join "$(on 3 dfs machine replace meta-1)" --no-disk
 soon is_spread 3
 runs 2 'keys-2 meta-1 storage-2'
-on 3 'dfs verify mnt; cmp <(seq 99999) mnt/f'
+# If the leader was replaced, its successor may still take a node out of its chains for a moment.
+soon on 3 dfs verify mnt
+on 3 'cmp <(seq 99999) mnt/f'
 
 # A store is deleted under its idle node.
 on 2 rm -r disk1/storage-2

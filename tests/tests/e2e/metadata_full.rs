@@ -64,6 +64,8 @@ fn all_metadata_disks_are_full_and_are_emptied_again() {
         let named = format!("{server}: its disk is nearly full");
         wait_for("health to name the disk", || detail().contains(&named), detail);
     }
+    // The mount makes names by itself until its next keep-alive has ended its hold.
+    thread::sleep(Duration::from_millis(1_500));
     let refused = run_in(at, "mkdir new");
     assert!(refused.stderr.contains("No space left on device"), "{}", refused.stderr);
     // Another program takes the room that the ballast has given up.

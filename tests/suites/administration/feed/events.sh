@@ -14,7 +14,9 @@ fails 'no feed' dfs feed run absent --files out; fails 'not a program' dfs feed 
 her=(--cluster alice/cluster.toml); fails administ dfs feed add mine own/site "${her[@]}"; fails 'may not' dfs watch own/site/secret "${her[@]}"
 watch all "$M/site"; watch hers own/site "${her[@]}"; hers=$!
 
-mkdir own/site/d; echo one > own/site/d/new; mv own/site/d/new own/site/d/f; echo x > "$M/site/secret/s"; touch "$M/outside"
+# A mount reports its changes a moment later, so only a sync orders them before another mount's.
+mkdir own/site/d; echo one > own/site/d/new; mv own/site/d/new own/site/d/f; sync own/site/d
+echo x > "$M/site/secret/s"; touch "$M/outside"
 dd if=/dev/zero of="$M/site/d/f" bs=1M count=20 conv=fsync status=none; mv "$M/site/d" "$M/site/e"
 is "$(dfs du "$M/site" -o json | jq -c '.[0] | [.bytes, .files, .directories]')" '[20971522,2,3]'
 fails 'left out: 1' dfs du own/site "${her[@]}"

@@ -24,7 +24,9 @@ stop storage-1; rm -r "$D/nodes/storage-1/data"; start storage-1; dfs keys rotat
 soon dfs health; stop storage-2 storage-3; start storage-2 storage-3; soon dfs health
 dfs snapshot hold "$S" --until 1h; fails held dfs snapshot remove "$S"
 dfs snapshot restore "$V" --name second --no-snapshot; same second two/v
-before=$(held); dfs snapshot remove "$V" --name second; less() { [ "$(held)" -lt "$before" ]; }; soon less
+# Heads count it, and those still change after the restarts.
+steady() { before=$(held); sleep 1; [ "$before" -gt 0 ] && is "$(held)" "$before"; }; soon steady
+dfs snapshot remove "$V" --name second; less() { [ "$(held)" -lt "$before" ] || { echo "$(held) of $before" >&2; false; }; }; soon less
 mkdir three; dfs mount three; same first "three/v/.snapshots/the first"
 dfs snapshot restore "$S/d/text" --to "$V/copy"; cmp first/d/text two/v/copy
 dfs snapshot restore "$S"; same first two/v; cmp first/d/text "$V/.snapshots/before-restore-"*/copy

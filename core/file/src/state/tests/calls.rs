@@ -95,7 +95,7 @@ fn a_read_beyond_the_end_asks_once() {
 #[test]
 fn a_read_counts_from_the_cut_that_it_has_confirmed() {
     let mut file = inner();
-    super::arrive(&mut file, 100);
+    super::arrive(&mut file, 110);
     let cut_once = |file: &mut crate::state::FileCore| {
         let attributes = file.attributes.file.get_or_insert_with(super::file_attributes);
         attributes.cut.0 += 2;
