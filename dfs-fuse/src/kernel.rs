@@ -314,12 +314,11 @@ impl KernelCache for Kernel {
             self.requests_arrived().await;
             let Some(file) = self.files.get(inode) else { return };
             let (reads, until) = (file.reads(), Instant::now() + READS_PATIENCE);
-            if !reads.is_empty() {
-                while file.reads().iter().any(|read| reads.contains(read)) && Instant::now() < until {
-                    sleep(PAUSE).await;
-                }
-                self.requests_arrived().await;
+            while file.reads().iter().any(|read| reads.contains(read)) && Instant::now() < until {
+                sleep(PAUSE).await;
             }
+            // Also without reads: the last may have been answered since the queue was empty.
+            self.requests_arrived().await;
         })
     }
 
