@@ -292,7 +292,7 @@ const ALL: &[Long] = &[
         takes: "25 min",
         what: "builds aee6836f, and compares large files over links with a limited rate, a small queue and 1 % loss",
         run: |_| {
-            crate::tools::install_packagers(&[("tc", "iproute2"), ("nft", "nftables"), ("jq", "jq")])?;
+            crate::tools::install_with_apt(crate::steps::Lane::Front, &["iproute2", "nftables", "jq"])?;
             let mut script = run::command(run::root().join("tests/suites/machines/lossy.sh"), "");
             script.env("DFS_RELEASE", releases::build(releases::LATEST)?);
             run::run(script.env("DFS_BINARY", crate::build::shipped_program()?))
