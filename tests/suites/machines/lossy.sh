@@ -49,7 +49,7 @@ slower=
 for what in write read; do
     old=$(median $what.19) new=$(median $what.29)
     echo "$what: $((MIB * 1000 / new)) MiB/s, $((old * 100 / new)) % of the release's $((MIB * 1000 / old))"
-    # Medians of one program differ by this much.
+    # The margin is for noise, since losses are drawn at random.
     [ $((old * 100 / new)) -ge 95 ] || slower+=" $what"
 done
 is "slower:$slower" slower:
