@@ -58,6 +58,7 @@ impl MachineStore {
     ) -> Result<Self, ConsensusError> {
         let mut position = read_position(&*machine)?;
         let (purged, last) = log.state();
+        snapshots.forget_before(purged);
         let newest = snapshots.current();
         let newest_id = newest.as_ref().and_then(|(meta, _)| meta.last_log_id);
         let ahead = |applied: &LogId| ConsensusError::StateAhead {
@@ -82,7 +83,7 @@ impl MachineStore {
         let next = position.applied.map_or(0, |id| id.index + 1);
         let first = purged.map_or(0, |id| id.index + 1);
         if next < first || (newest_id > last && position.applied < newest_id) {
-            let Some((meta, path)) = newest.filter(|(meta, _)| meta.last_log_id >= purged) else {
+            let Some((meta, path)) = newest else {
                 return Err(ConsensusError::Gap { from: next, to: first });
             };
             tracing::info!(snapshot = %meta, "the applied state is rebuilt from a snapshot");

@@ -18,7 +18,7 @@ use super::error::{ConsensusError, LogError, stopped};
 use super::joining;
 use super::log::{Log, LogOptions, has_segments};
 use super::room::Room;
-use super::snapshot::{Snapshots, Unread};
+use super::snapshot::{Snapshots, Unread, remove_incomplete};
 use super::state_machine::Seal;
 
 /// Size of one part of a snapshot in transfer.
@@ -135,6 +135,8 @@ impl RaftOptions {
 
 /// Opens the log, and marks a server that has none as joining.
 fn open_raft_log(directory: &Path, log: &LogOptions) -> Result<Log, LogError> {
+    // On a full disk, the log needs their room.
+    remove_incomplete(&directory.join("snapshots"))?;
     if !log.directory.join("vote").exists() {
         // The mark must exist before any file that looks like history.
         joining::mark(directory)?;

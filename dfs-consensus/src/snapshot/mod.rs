@@ -25,7 +25,7 @@ use self::file::{FrameReader, FrameWriter, Head};
 use super::directory::sync_directory;
 use super::error::LogError;
 use super::state_machine::{MachineError, RowSink, Seal, StateMachine};
-use super::types::{Position, SnapshotMeta};
+use super::types::{LogId, Position, SnapshotMeta};
 use crate::room::{Room, RoomLeft, lacks_space};
 
 /// The newest snapshot, and the one before it for an operator to inspect if the newest has rotted.
@@ -119,6 +119,16 @@ fn list(directory: &Path, extension: &str) -> Result<Vec<PathBuf>, LogError> {
     Ok(found)
 }
 
+/// Removes the files that a crash left incomplete.
+pub(super) fn remove_incomplete(directory: &Path) -> Result<(), LogError> {
+    if directory.exists() {
+        for path in list(directory, "tmp")? {
+            std::fs::remove_file(&path).map_err(LogError::io("removing", &path))?;
+        }
+    }
+    Ok(())
+}
+
 /// The newest snapshot of a directory. Only its metadata has been read.
 pub(super) struct Unread {
     path: PathBuf,
@@ -167,9 +177,7 @@ impl Snapshots {
             covered: watch::Sender::new(0),
             temporary: AtomicU64::new(0),
         };
-        for path in list(&this.directory, "tmp")? {
-            std::fs::remove_file(&path).map_err(LogError::io("removing", &path))?;
-        }
+        remove_incomplete(&this.directory)?;
         for path in list(&this.directory, "snap")?.into_iter().rev() {
             let known = this.unread.as_ref().filter(|it| it.path == path);
             match known.map_or_else(|| this.verify(&path), |it| Ok(it.meta.clone())) {
@@ -213,6 +221,12 @@ impl Snapshots {
 
     pub(super) fn current(&self) -> Option<(SnapshotMeta, PathBuf)> {
         self.current.lock().clone()
+    }
+
+    /// Ignores a snapshot that ends before the log begins, since no follower could go on from it.
+    /// That is left when a newer one was damaged. Raft makes a new one if it finds none.
+    pub(super) fn forget_before(&self, purged: Option<LogId>) {
+        self.current.lock().take_if(|(meta, _)| meta.last_log_id < purged);
     }
 
     /// Waits while a damaged one is replaced.

@@ -123,3 +123,30 @@ async fn a_snapshot_that_a_start_needs_is_verified_first() {
     assert!(path.with_extension("damaged").exists());
     cluster.close().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_crash_while_a_damaged_snapshot_is_replaced_does_not_leave_the_older_one_in_use() {
+    let mut cluster = Cluster::new(40, 5).await;
+    let follower = a_follower(&cluster).await;
+    let (mut commands, mut purged) = (1, None);
+    for _snapshot in 0..2 {
+        while cluster.server(follower).status().purged_index == purged {
+            cluster.propose("more").await;
+            commands += 1;
+            cluster.same_everywhere(commands).await;
+        }
+        purged = cluster.server(follower).status().purged_index;
+    }
+    cluster.stop(follower).await;
+    let files = std::fs::read_dir(cluster.path(follower).join("snapshots")).unwrap();
+    let snapshots: Vec<_> = files.map(|file| file.unwrap().path()).collect();
+    assert_eq!(snapshots.len(), 2);
+    let newest = snapshots.iter().max().unwrap();
+    std::fs::rename(newest, newest.with_extension("damaged")).unwrap();
+    cluster.start(follower, false).await.unwrap();
+    cluster.stop(follower).await;
+    // Without its state, it needs a snapshot that reaches its log.
+    cluster.start(follower, true).await.unwrap();
+    cluster.same_everywhere(commands).await;
+    cluster.close().await;
+}
