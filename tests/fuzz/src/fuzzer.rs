@@ -153,8 +153,9 @@ impl<'de> Deserializer<'de> for &mut Fuzzer {
         })
     }
 
+    /// Names are read this way.
     fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Refused> {
-        self.deserialize_byte_buf(visitor)
+        self.deserialize_seq(visitor)
     }
 
     fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Refused> {

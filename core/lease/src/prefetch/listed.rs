@@ -4,6 +4,7 @@
 //! order of the listing or, in directories of more than 10,000 entries, by inode number, since that
 //! is faster on a local disk. Two entries in one of these orders establish it.
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
 use dfs_common::wire::namespace::FileKind;
@@ -36,9 +37,9 @@ struct Way {
 
 #[derive(Debug, Default)]
 pub(super) struct ListedNames {
-    names: IndexMap<ValidName, (InodeId, FileKind)>,
-    /// Places in `names`.
-    by_inode: BTreeMap<InodeId, usize>,
+    names: IndexMap<ValidName, (InodeId, FileKind), lru::DefaultHasher>,
+    /// Places in `names`. Many programs only list, so this is made when it is first needed.
+    by_inode: OnceCell<BTreeMap<InodeId, usize>>,
     order: Option<Order>,
     way: Option<Way>,
     /// How often [`AMOUNT_MAX`] is halved: once for each visit of an entry that was fetched before,
@@ -85,7 +86,7 @@ impl ListedNames {
     /// The regular files after this one.
     pub(super) fn files_after(&self, file: InodeId, order: Order) -> impl Iterator<Item = InodeId> {
         let places = self
-            .by_inode
+            .by_inode()
             .get(&file)
             .into_iter()
             .flat_map(move |&at| self.after(at, order));
@@ -94,6 +95,11 @@ impl ListedNames {
         entries
             .filter(|(_, (_, kind))| *kind == FileKind::Regular)
             .map(|(_, entry)| entry.0)
+    }
+
+    fn by_inode(&self) -> &BTreeMap<InodeId, usize> {
+        let places = self.names.values().enumerate().map(|(at, entry)| (entry.0, at));
+        self.by_inode.get_or_init(|| places.collect())
     }
 
     fn inode(&self, at: usize) -> Option<InodeId> {
@@ -107,7 +113,7 @@ impl ListedNames {
             (Order::Listing, _) => Box::new(at + 1..self.len()),
             (Order::Inode, Some(inode)) => {
                 let next = InodeId(inode.0.saturating_add(1));
-                Box::new(self.by_inode.range(next..).map(|(_, &at)| at))
+                Box::new(self.by_inode().range(next..).map(|(_, &at)| at))
             }
         }
     }
@@ -142,16 +148,22 @@ impl ListedNames {
 
     pub(super) fn add(&mut self, name: &ValidName, inode: InodeId, kind: FileKind) {
         let (at, replaced) = self.names.insert_full(name.clone(), (inode, kind));
+        let Some(by_inode) = self.by_inode.get_mut() else {
+            return;
+        };
         if let Some((old, _)) = replaced.filter(|(old, _)| *old != inode) {
-            self.by_inode.remove(&old);
+            by_inode.remove(&old);
         }
-        self.by_inode.insert(inode, at);
+        by_inode.insert(inode, at);
+    }
+
+    pub(super) fn reserve(&mut self, names: usize) {
+        self.names.reserve(names);
     }
 
     pub(super) fn forget_first_half(&mut self) {
         self.names.drain(..self.len().div_ceil(2));
-        let places = self.names.values().enumerate();
-        self.by_inode = places.map(|(at, entry)| (entry.0, at)).collect();
+        self.by_inode.take();
         self.way = None;
     }
 }
@@ -165,7 +177,7 @@ mod tests {
         let mut listed = ListedNames::default();
         for round in 1..4 {
             listed.add(&ValidName::new("f").unwrap(), InodeId(round), FileKind::Regular);
+            assert_eq!((listed.len(), listed.by_inode().len()), (1, 1));
         }
-        assert_eq!((listed.len(), listed.by_inode.len()), (1, 1));
     }
 }
