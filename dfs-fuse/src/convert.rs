@@ -15,6 +15,10 @@ use fuser::{
 /// `st_blksize`: a size that one chunk request transfers efficiently.
 const PREFERRED_IO_BYTES: u32 = 1 << 20;
 
+/// The same for a directory. glibc lists it with a buffer of this size, and recent kernels
+/// allocate as much for each call, however few entries there are.
+const LISTING_BYTES: u32 = 32 << 10;
+
 /// Linux's id for a user or group that has none here.
 pub(crate) const NOBODY: u32 = 65_534;
 
@@ -119,7 +123,10 @@ pub(crate) fn file_attr(attributes: &Attributes) -> FileAttr {
         uid,
         gid,
         rdev: attributes.rdev,
-        blksize: PREFERRED_IO_BYTES,
+        blksize: match attributes.kind {
+            FileKind::Directory => LISTING_BYTES,
+            _ => PREFERRED_IO_BYTES,
+        },
         flags: 0,
     }
 }
@@ -157,7 +164,7 @@ pub(crate) fn dot_attr(inode: InodeId) -> FileAttr {
         uid: 0,
         gid: 0,
         rdev: 0,
-        blksize: PREFERRED_IO_BYTES,
+        blksize: LISTING_BYTES,
         flags: 0,
     }
 }

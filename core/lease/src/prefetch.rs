@@ -4,6 +4,8 @@
 //! - If the program visits the entries in an order, the next ones are fetched.
 //! - If it does not, as with compilers and `git status`, the whole directory is fetched once single
 //!   requests have cost about as much. So guessing at most doubles the cost.
+//! - If it has looked up several files in each of its last directories, the next small one is
+//!   fetched from its first lookup on.
 
 mod listed;
 mod scan;
@@ -11,6 +13,7 @@ mod scan;
 mod tests;
 
 use std::num::NonZeroUsize;
+use std::ops::RangeInclusive;
 
 use dfs_common::units::DIRECTORY_ENTRY_BYTES;
 use dfs_common::wire::hold::HELD_TOGETHER;
@@ -33,6 +36,12 @@ const PLACES: NonZeroUsize = NonZeroUsize::new(1_024).unwrap();
 /// A directory is fetched after this many single requests, and one more for so many entries.
 const REQUESTS_MIN: u64 = 2;
 const ENTRIES_PER_REQUEST: u64 = 128;
+
+/// A directory's first lookup takes one from the credit of a walk, and its second adds two.
+const WALKING: RangeInclusive<u8> = 4..=16;
+
+/// Entries of a directory that is fetched at once during a walk. With fewer, that saves no request.
+const WALKED_ENTRIES: RangeInclusive<u64> = 3..=64;
 
 /// A larger directory would push too much out of the cache.
 const ENTRIES_MAX: u64 = 1 << 15;
@@ -119,6 +128,8 @@ pub struct Prefetcher {
     /// A change of attributes names only an inode, but files are held by their names.
     places: LruCache<InodeId, (InodeId, ValidName)>,
     scan: Scan,
+    /// See [`WALKING`].
+    walk_credit: u8,
 }
 
 impl Default for Prefetcher {
@@ -128,6 +139,7 @@ impl Default for Prefetcher {
             names: 0,
             places: LruCache::new(PLACES),
             scan: Scan::default(),
+            walk_credit: 0,
         }
     }
 }
@@ -172,9 +184,9 @@ impl Prefetcher {
         if page.cookie == 0 {
             *listed = ListedNames::default();
         }
-        page.names
-            .into_iter()
-            .for_each(|(name, inode, kind)| listed.add(name, inode, kind));
+        let names = page.names.into_iter();
+        listed.reserve(names.size_hint().0);
+        names.for_each(|(name, inode, kind)| listed.add(name, inode, kind));
         let after = listed.len();
         self.names = self.names + after - before;
         while self.names > NAMES_KEPT {
@@ -221,8 +233,14 @@ impl Prefetcher {
             directory.listed.visit(name, |amount| amount);
             return None;
         }
-        let directory = self.directories.get_mut(&inode)?;
         let leased = cache.directory(inode).filter(|(_, attributes)| may_list(attributes));
+        let is_walked = WALKING.contains(&self.walk_credit)
+            && leased.is_some_and(|(_, attributes)| WALKED_ENTRIES.contains(&count_entries(attributes)));
+        let directory = if is_walked {
+            self.directory(inode)
+        } else {
+            self.directories.get_mut(&inode)?
+        };
         let is_sweeping = leased.is_some_and(|(lease, _)| directory.is_sweeping(lease));
         let mut next = if is_sweeping {
             Vec::new()
@@ -234,7 +252,7 @@ impl Prefetcher {
             let is_listed = directory.listed.len() as u64 == count_entries(attributes) && directory.listed.has(name);
             let reading = directory.reading_under(lease);
             let from = match reading.sweep {
-                Sweep::NotBegun if !is_worth_fetching(attributes, reading.requests) => return None,
+                Sweep::NotBegun if !is_walked && !is_worth_fetching(attributes, reading.requests) => return None,
                 Sweep::NotBegun if is_listed => 0,
                 Sweep::NotBegun => return Some(reading.list(inode, 0)),
                 Sweep::Listing { cookie, due } => {
@@ -267,7 +285,13 @@ impl Prefetcher {
         if let Some(Ok(NamespaceAnswer::Attributes(found))) = answers.first()
             && found.kind != FileKind::Directory
         {
-            self.directory(*parent).reading_under(lease).requests += 1;
+            let reading = self.directory(*parent).reading_under(lease);
+            reading.requests += 1;
+            match reading.requests {
+                1 => self.walk_credit = self.walk_credit.saturating_sub(1),
+                2 => self.walk_credit = (self.walk_credit + 2).min(*WALKING.end()),
+                _ => {}
+            }
         }
         if let ([_, NamespaceRead::ReadNames { cookie, .. }], [_, Ok(NamespaceAnswer::Names { names, end })]) =
             (reads, answers)

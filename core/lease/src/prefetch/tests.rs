@@ -125,6 +125,30 @@ fn a_directory_is_fetched_once_after_enough_lookups() {
 }
 
 #[test]
+fn small_directories_are_fetched_sooner_while_a_program_walks_through_them() {
+    let mut mount = Mount::new(8);
+    // After the recall, the directory is like another one.
+    let mut visit = |lookups| {
+        (mount.requests, mount.listed) = (0, 0);
+        mount.look_up(lookups, |_| {});
+        mount.cache.recall(&Recalls {
+            run: mount.run,
+            inodes: (FIRST..FIRST + 8).map(InodeId).chain([DIRECTORY]).collect(),
+            ..Recalls::default()
+        });
+        (mount.requests, mount.listed)
+    };
+    let walk: Vec<_> = (0..30).map(|_| visit(8).0).collect();
+    assert!(
+        walk[0] == 5 && walk[3..].iter().all(|&requests| requests <= 3),
+        "{walk:?}"
+    );
+    // The first entry is a subdirectory, so these look up one file.
+    let listed: Vec<_> = (0..20).map(|_| visit(2).1).collect();
+    assert_eq!((listed[0], listed[19]), (8, 0));
+}
+
+#[test]
 fn nothing_is_fetched_where_it_would_not_pay_or_is_not_allowed() {
     for (entries, lookups) in [(5_000, 40), (ENTRIES_MAX + 1, 2_000)] {
         let mut mount = Mount::new(entries);
