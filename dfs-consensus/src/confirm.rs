@@ -31,7 +31,7 @@ pub(super) const ELECTION_TIMEOUT_MAX_MS: u64 = 250;
 /// must outlast a slow sync.
 pub(super) const HEARTBEAT_INTERVAL_MS: u64 = 200;
 /// How often an idle leader sends a heartbeat: twice in the time for which answers count.
-pub(super) const HEARTBEAT_EVERY_MS: u64 = 80;
+pub const HEARTBEAT_EVERY_MS: u64 = 80;
 
 // The remaining third covers clocks that run at different rates; real clocks differ by far less.
 const _: () = assert!(dfs_common::wire::meta::LEADER_CONFIRMED_MS * 3 <= LEASE_MS * 2);

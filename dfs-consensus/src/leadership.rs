@@ -71,8 +71,7 @@ pub(super) async fn watch_leadership(
 
 /// Sends heartbeats, so that followers hear from an idle leader.
 pub(super) async fn beat(raft: Raft, leadership: watch::Receiver<Leadership>) {
-    let mut ticks = tokio::time::interval(Duration::from_millis(HEARTBEAT_EVERY_MS));
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut ticks = dfs_tasks::beat::interval(Duration::from_millis(HEARTBEAT_EVERY_MS));
     loop {
         ticks.tick().await;
         if leadership.borrow().is_self && raft.trigger().heartbeat().await.is_err() {

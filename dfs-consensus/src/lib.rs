@@ -54,6 +54,7 @@ mod tests;
 mod types;
 
 pub use byzantine::{ByzantineConsensus, Conviction, Reply, apply_block};
+pub use confirm::HEARTBEAT_EVERY_MS;
 pub use conversion::{Mode, found_from_state, replay};
 pub use engine::{Consensus, ConsensusStatus, Endorser, Leadership, SelfReport, ServiceReport};
 pub use error::{ConsensusError, LogError};

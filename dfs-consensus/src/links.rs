@@ -113,7 +113,7 @@ pub(super) async fn survey(
     leadership: watch::Receiver<Leadership>,
 ) {
     loop {
-        tokio::time::sleep(EVERY).await;
+        dfs_tasks::beat::pause(EVERY).await;
         let (leads, mut reports) = (leadership.borrow().is_self, BTreeMap::new());
         if leads {
             let answers = ask_all(&transport, &others, KIND_LINKS, 2 * DEADLINE).await;

@@ -43,8 +43,7 @@ pub(super) struct Poller {
 
 impl Poller {
     pub(super) async fn run(self) {
-        let mut ticks = tokio::time::interval(Duration::from_millis(ASK_EVERY_MS));
-        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut ticks = dfs_tasks::beat::interval(Duration::from_millis(ASK_EVERY_MS));
         let mut was_remote: Option<Instant> = None;
         loop {
             ticks.tick().await;

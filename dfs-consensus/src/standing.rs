@@ -89,11 +89,11 @@ impl Candidate {
         loop {
             let leads = self.leadership.borrow().is_self;
             let pause = if leads {
-                LEADER_TICK
+                dfs_tasks::beat::pause(LEADER_TICK)
             } else {
-                self.elections.lock().not_due_for(Instant::now())
+                tokio::time::sleep(self.elections.lock().not_due_for(Instant::now()).max(TICK))
             };
-            tokio::time::sleep(pause.max(TICK)).await;
+            pause.await;
             {
                 let metrics = self.raft.metrics();
                 let metrics = metrics.borrow();

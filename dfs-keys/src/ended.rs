@@ -24,7 +24,7 @@ pub(crate) async fn run(service: Arc<KeyService>) {
         let dropped = service.drop_ended().await;
         let dropped = dropped.inspect_err(|error| debug!(%error, "the keys of removed volumes are not dropped yet"));
         if !matches!(dropped, Ok(1..)) {
-            tokio::time::sleep(EVERY).await;
+            dfs_tasks::beat::pause(EVERY).await;
         }
     }
 }

@@ -169,7 +169,7 @@ impl KeyServer {
     pub async fn run_until(self, shutdown: CancellationToken) -> Result<()> {
         let failed = async {
             loop {
-                tokio::time::sleep(WATCH_EVERY).await;
+                dfs_tasks::beat::pause(WATCH_EVERY).await;
                 let room = Arc::clone(&self.room);
                 let _ = dfs_tasks::spawn_blocking(move || room.look()).await;
                 if let Some(why) = self.engine.status().stopped {

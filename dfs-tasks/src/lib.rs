@@ -13,6 +13,7 @@
 //! - Every panic is logged, and `dfs health detail` shows those of the last hour ([`recent`]).
 
 pub mod activity;
+pub mod beat;
 mod contained;
 pub mod inline;
 mod keep;

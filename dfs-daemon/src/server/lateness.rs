@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep_until};
 
 /// Interval between checks. Each one wakes an idle process.
-const PAUSE: Duration = Duration::from_millis(250);
+pub(super) const PAUSE: Duration = Duration::from_millis(250);
 
 /// A delay of this length is logged: leases and elections take only a few times as long.
 const LATE: Duration = Duration::from_millis(200);
@@ -15,9 +15,9 @@ const LATE: Duration = Duration::from_millis(200);
 pub(crate) fn watch() {
     dfs_tasks::spawn(async move {
         loop {
-            let before = Instant::now();
-            sleep(PAUSE).await;
-            let late = before.elapsed().saturating_sub(PAUSE);
+            let due = dfs_tasks::beat::end(Instant::now(), PAUSE);
+            sleep_until(due).await;
+            let late = due.elapsed();
             if late >= LATE {
                 tracing::warn!(
                     late_ms = late.as_millis() as u64,

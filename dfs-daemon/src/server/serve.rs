@@ -20,6 +20,7 @@ use dfs_keys::KeyServer;
 use dfs_meta::service::{MetaOptions, MetaServer};
 use dfs_metrics::{Reading, Readings};
 use dfs_storage::service::{StopReason, StorageOptions, StorageServer};
+use dfs_tasks::beat;
 use tokio_util::sync::CancellationToken;
 
 use crate::args::{ServeArgs, TraceArgs};
@@ -43,6 +44,7 @@ pub fn meta(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
         listen: arguments.listen.unwrap_or(node.listen),
         snapshot_every: node.snapshot_every,
     };
+    beat::start(Duration::from_millis(dfs_consensus::HEARTBEAT_EVERY_MS));
     let ended = runtime::block_on(async {
         let shutdown = launch.begin()?;
         if !rest(&shutdown).await || !wait_for_room(&node.data, &shutdown).await {
@@ -87,6 +89,7 @@ pub fn meta(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
 pub fn keys(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
     let launch = Launch::prepare(arguments, tracing, Role::Keys)?;
     let (config, node) = (&launch.loaded.config, config::node_of(&launch.loaded)?);
+    beat::start(lateness::PAUSE);
     let ended = runtime::block_on(async {
         let shutdown = launch.begin()?;
         if !rest(&shutdown).await || !wait_for_room(&node.data, &shutdown).await {
@@ -125,6 +128,7 @@ pub fn storage(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
         ends_on_fault: again::is_allowed(),
         scrub_bytes_per_s: node.scrub_mib_per_s.map(|mib| mib.saturating_mul(1 << 20)),
     };
+    beat::start(Duration::from_millis(dfs_common::wire::meta::HEARTBEAT_MS));
     let ended = runtime::block_on(async {
         let shutdown = launch.begin()?;
         let (condemned, may_start_again) = (options.condemned.clone(), options.ends_on_fault);

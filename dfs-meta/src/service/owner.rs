@@ -12,8 +12,9 @@ use dfs_common::wire::meta::{Heartbeat, HeartbeatAnswer, KeepAlive, KeepAliveAns
 use dfs_common::wire::namespace::StatFs;
 use dfs_common::{ChainId, Epoch, ErrorCode, InodeId, MemberState, NodeName, Rest, Result, RoutingTable, StorageId};
 use dfs_net::BoxFuture;
+use dfs_tasks::beat;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::MissedTickBehavior;
+use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
@@ -31,6 +32,9 @@ use dfs_namespace::state::SessionsVersion;
 /// How often the owner checks leases. The chains of a dead node are reconfigured within this time
 /// and one proposal after its lease has ended.
 const TICK: Duration = Duration::from_millis(25);
+
+/// The same while no lease is near its end, and no node is a suspect.
+const CALM_TICK_MS: u64 = dfs_consensus::HEARTBEAT_EVERY_MS;
 
 /// A proposal about nodes and chains that takes longer is abandoned. The next one is computed from
 /// the state at that time.
@@ -125,8 +129,7 @@ impl Owner {
     pub(super) async fn run(mut self, shared: Arc<Shared>, shutdown: CancellationToken) {
         let mut leadership = shared.consensus.leadership();
         let mut routing = shared.routing.clone();
-        let mut tick = tokio::time::interval(TICK);
-        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let (mut ticked, mut is_calm) = (Instant::now(), false);
         let mut term: Option<Term> = None;
         loop {
             let mut asked = None;
@@ -136,6 +139,11 @@ impl Owner {
                     Some(proposal) => proposal.await,
                     None => std::future::pending().await,
                 }
+            };
+            let due = if is_calm {
+                beat::end(ticked, Duration::from_millis(CALM_TICK_MS))
+            } else {
+                ticked + TICK
             };
             tokio::select! {
                 () = shutdown.cancelled() => return,
@@ -160,7 +168,8 @@ impl Owner {
                     // The new table is read below.
                     routing.mark_unchanged();
                 }
-                _ = tick.tick(), if should_lead => {
+                () = sleep_until(due), if should_lead => {
+                    ticked = Instant::now();
                     if let Some(term) = &mut term {
                         let table = Arc::clone(&shared.routing.borrow());
                         term.leader.tick(shared.clock.now(), &table);
@@ -173,6 +182,7 @@ impl Owner {
             follow(&mut term, now, &shared).await;
             let table = Arc::clone(&shared.routing.borrow());
 
+            is_calm = false;
             if let Some(term) = &mut term {
                 if let Some(ask) = asked {
                     term.answer(&shared, &table, ask);
@@ -183,6 +193,7 @@ impl Owner {
                     term.next_look = now.after_ms(table.nodes.len() as u64 / NODES_A_MS);
                     self.publish_usage(&term.leader, &table);
                     term.propose(&shared);
+                    is_calm = shared.byzantine.is_none() && term.leader.leases.is_calm(now, 2 * CALM_TICK_MS, &table);
                 }
             }
         }

@@ -34,8 +34,7 @@ const RETRY: Duration = Duration::from_millis(50);
 /// Sends heartbeats until the server stops.
 pub(crate) async fn heartbeats(node: Arc<Node>) {
     let [under_way, denials] = [0; 2].map(|count| Arc::new(AtomicUsize::new(count)));
-    let mut ticks = tokio::time::interval(Duration::from_millis(HEARTBEAT_MS));
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
+    let mut ticks = dfs_tasks::beat::interval(Duration::from_millis(HEARTBEAT_MS));
     loop {
         tokio::select! {
             () = node.stopping.cancelled() => return,
@@ -126,7 +125,7 @@ pub(crate) async fn refusals(node: Arc<Node>) {
             if let Err(error) = node.network.meta(&request, REFUSALS_DEADLINE).await {
                 tracing::warn!(%error, "refused requests are missing in the audit trail; this log has them");
             }
-            tokio::time::sleep(REFUSALS_EVERY).await;
+            dfs_tasks::beat::pause(REFUSALS_EVERY).await;
         }
     };
     node.stopping.run_until_cancelled(work).await;

@@ -40,7 +40,7 @@ pub(crate) async fn run(node: Arc<Node>) {
         tokio::select! {
             () = node.stopping.cancelled() => return,
             () = node.damage.noted.notified() => {}
-            () = tokio::time::sleep(LOOK) => {}
+            () = dfs_tasks::beat::pause(LOOK) => {}
         }
         if node.damage.has_open_structures() && node.serves_everywhere() {
             node.damage.structures_rebuilt();

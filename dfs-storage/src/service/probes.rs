@@ -51,8 +51,7 @@ fn neighbours_in(table: &RoutingTable, me: StorageId) -> Vec<(StorageId, Incarna
 /// while they owe an answer. A broken link between two nodes shows nowhere else, since both may
 /// still reach the metadata group.
 pub(crate) async fn neighbours(node: Arc<Node>) {
-    let mut ticks = tokio::time::interval(Duration::from_millis(HEARTBEAT_MS));
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
+    let mut ticks = dfs_tasks::beat::interval(Duration::from_millis(HEARTBEAT_MS));
     let mut under_way: BTreeMap<(StorageId, Incarnation), Arc<AtomicUsize>> = BTreeMap::new();
     let mut all = (RoutingVersion(0), Vec::new());
     loop {
@@ -99,7 +98,7 @@ pub(crate) async fn entrances(node: Arc<Node>) {
     let mut turn = 0;
     let work = async {
         loop {
-            tokio::time::sleep(KNOCK_EVERY).await;
+            dfs_tasks::beat::pause(KNOCK_EVERY).await;
             let (node, table) = (&node, &node.routing());
             let (all, mut asked) = (neighbours_in(table, node.id), node.neighbours.lock().doubted());
             turn = (turn + ALWAYS_ASKED) % all.len().max(1);

@@ -64,9 +64,15 @@ pub(super) async fn run(node: Arc<Node>) {
                 UPKEEP_IDLE * 10
             }
         };
+        // The rests between steps must not be shortened.
+        let pause = if pause == UPKEEP_IDLE {
+            dfs_tasks::beat::pause(pause)
+        } else {
+            tokio::time::sleep(pause)
+        };
         tokio::select! {
             () = node.stopping.cancelled() => return,
-            () = tokio::time::sleep(pause) => {}
+            () = pause => {}
         }
     }
 }

@@ -103,6 +103,14 @@ impl Suspects {
         })
     }
 
+    /// Whether no node stands aside, and no fresh report is against one.
+    pub(super) fn has_none(&self, now: Moment) -> bool {
+        let is_harmless = |said: &LastReport| {
+            now.since(said.at) > FRESH_MS || (said.slow_beats == 0 && said.signs.unheard.is_empty())
+        };
+        self.aside.is_empty() && self.said.values().all(is_harmless)
+    }
+
     /// Since when the node stands aside.
     pub(super) fn aside_since(&self, node: StorageId) -> Option<Moment> {
         self.aside.get(&node).map(|aside| aside.since)

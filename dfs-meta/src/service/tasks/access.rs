@@ -35,7 +35,7 @@ struct Announcements {
 pub(in crate::service) async fn run(shared: Arc<Shared>) {
     let mut announced = Announcements::default();
     loop {
-        tokio::time::sleep(EVERY).await;
+        dfs_tasks::beat::pause(EVERY).await;
         if let Err(e) = once(&shared, &mut announced).await {
             warn!(error = %e, "not every storage node and mount knows yet what users may no longer do; tried again");
         }

@@ -74,7 +74,7 @@ pub(in crate::service) async fn record_opens(shared: Arc<Shared>) {
 pub(in crate::service) async fn make_checkpoints(shared: Arc<Shared>) {
     let mut last = Instant::now();
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        dfs_tasks::beat::pause(LOOK_EVERY).await;
         // A server that imports a snapshot says that it does not lead.
         if let Err(e) = once(&shared, &mut last).await
             && e.code != dfs_common::ErrorCode::NotLeader

@@ -26,7 +26,7 @@ const BATCH_MAX: usize = 256;
 
 pub(in crate::service) async fn run(shared: Arc<Shared>) {
     for round in 1.. {
-        tokio::time::sleep(EVERY).await;
+        dfs_tasks::beat::pause(EVERY).await;
         if let Err(e) = once(&shared, round).await {
             warn!(error = %e, "sessions could not be ended or cleaned up; tried again");
         }

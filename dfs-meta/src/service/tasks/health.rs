@@ -20,7 +20,7 @@ const PROPOSE_DEADLINE: Duration = Duration::from_secs(5);
 pub(in crate::service) async fn run(shared: Arc<Shared>) {
     let mut known_term = None;
     loop {
-        tokio::time::sleep(EVERY).await;
+        dfs_tasks::beat::pause(EVERY).await;
         let leadership = *shared.consensus.leadership().borrow();
         let term = leadership.is_self.then_some(leadership.term);
         // A new leader has not heard from everybody yet.

@@ -22,7 +22,7 @@ const PROPOSE_DEADLINE: Duration = Duration::from_secs(10);
 pub(in crate::service) async fn grow_tables(shared: Arc<Shared>) {
     let (mut known, mut looks) = (0, 0);
     loop {
-        tokio::time::sleep(EVERY).await;
+        dfs_tasks::beat::pause(EVERY).await;
         let table = Arc::clone(&shared.routing.borrow());
         let alive = table.nodes.values().filter(|info| info.alive).count();
         looks = if std::mem::replace(&mut known, alive) == alive {
@@ -55,7 +55,7 @@ async fn grow(shared: &Shared, table: Arc<RoutingTable>) -> Result<()> {
 pub(in crate::service) async fn remove_retired(shared: Arc<Shared>) {
     let mut revoked = BTreeSet::new();
     loop {
-        tokio::time::sleep(4 * EVERY).await;
+        dfs_tasks::beat::pause(4 * EVERY).await;
         if shared.leads()
             && let Err(error) = retire(&shared, &mut revoked).await
         {

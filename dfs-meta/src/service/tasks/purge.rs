@@ -81,7 +81,8 @@ impl Window {
 pub(in crate::service) async fn run(shared: Arc<Shared>) {
     let mut window = Window::default();
     loop {
-        window.is_awaited = tokio::time::timeout(EVERY, shared.purge_now.notified()).await.is_ok();
+        let due = dfs_tasks::beat::end(Instant::now(), EVERY);
+        window.is_awaited = tokio::time::timeout_at(due, shared.purge_now.notified()).await.is_ok();
         if let Err(e) = once(&shared, &mut window).await {
             if e.code != ErrorCode::NotLeader {
                 warn!(error = %e, "chunks of unlinked files could not be removed; tried again");

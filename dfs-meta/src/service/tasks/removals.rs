@@ -19,7 +19,11 @@ pub(in crate::service) async fn run(shared: Arc<Shared>) {
         // Half of the time is left to the changes of mounts.
         let began = Instant::now();
         let goes_on = shared.leads() && shared.has_turn() && round(&shared).await.unwrap_or(false);
-        sleep(if goes_on { began.elapsed().min(EVERY) } else { EVERY }).await;
+        if goes_on {
+            sleep(began.elapsed().min(EVERY)).await;
+        } else {
+            dfs_tasks::beat::pause(EVERY).await;
+        }
     }
 }
 

@@ -38,7 +38,7 @@ struct Upkeep {
 pub(in crate::service) async fn run(shared: Arc<Shared>) {
     let mut upkeep = Upkeep::default();
     loop {
-        sleep(EVERY).await;
+        dfs_tasks::beat::pause(EVERY).await;
         if !shared.leads() {
             continue;
         }

@@ -22,7 +22,7 @@ const AFTER_NS: i64 = 2 * SESSION_LEASE_MS.cast_signed() * 1_000_000;
 
 pub(in crate::service) async fn run(shared: Arc<Shared>) {
     loop {
-        tokio::time::sleep(EVERY).await;
+        dfs_tasks::beat::pause(EVERY).await;
         if let Err(error) = all_due(&shared).await {
             debug!(%error, "chunks without a file are not removed yet");
         }

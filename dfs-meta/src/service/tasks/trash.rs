@@ -20,7 +20,7 @@ const BATCH_MAX: usize = 512;
 
 pub(in crate::service) async fn run(shared: Arc<Shared>) {
     loop {
-        tokio::time::sleep(EVERY).await;
+        dfs_tasks::beat::pause(EVERY).await;
         if let Err(e) = once(&shared).await {
             warn!(error = %e, "old files could not be removed from the trash; tried again");
         }

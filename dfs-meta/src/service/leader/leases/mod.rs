@@ -340,6 +340,16 @@ impl Leases {
         self.suspects.tick(now, routing);
     }
 
+    /// Whether no node is removed within this time, unless there is news of it.
+    pub(in crate::service) fn is_calm(&self, now: Moment, for_ms: u64, routing: &RoutingTable) -> bool {
+        let lasts = |id| {
+            self.nodes
+                .get(&id)
+                .is_some_and(|node| now.after_ms(for_ms) < node.until)
+        };
+        self.suspects.has_none(now) && routing.nodes.values().all(|info| !info.alive || lasts(info.id))
+    }
+
     /// Whether every lease that the node was granted is certainly over.
     fn lease_is_over(&self, now: Moment, node: Option<&Node>) -> bool {
         let granted = node.and_then(|node| node.granted);

@@ -76,6 +76,34 @@ fn down(node: u32, incarnation: u64) -> ClusterEvent {
 }
 
 #[test]
+fn the_calm_ends_before_a_lease_does_and_with_a_complaint() {
+    let mut world = World::running();
+    let is_calm = |world: &World| world.leases.is_calm(world.now, 100, &world.routing);
+    assert!(world.beat(1, 1) && world.beat(2, 1) && world.beat(3, 1));
+    while is_calm(&world) {
+        world.pass(100);
+        assert!(world.beat(1, 1) && world.beat(2, 1));
+        assert_eq!(world.fold(), []);
+    }
+    world.pass(100);
+    assert_eq!(world.fold(), [down(3, 1)]);
+    assert!(is_calm(&world));
+
+    let mut complaint = heartbeat(1, 1, world.routing.version);
+    complaint.signs.unheard = vec![Unheard {
+        node: StorageId(2),
+        process: Incarnation(1),
+        ms: 250,
+    }];
+    world
+        .leases
+        .heartbeat(world.now, &complaint, Quorum::Confirms, &world.routing);
+    assert!(!is_calm(&world));
+    world.leases = Leases::new(world.now, &world.routing);
+    assert!(!is_calm(&world), "a new leader has heard nobody");
+}
+
+#[test]
 fn a_node_that_died_while_the_leader_stood_still_does_not_return() {
     let mut world = World::running();
     assert!(world.beat(1, 1) && world.beat(2, 1) && world.beat(3, 1));
