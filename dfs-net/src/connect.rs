@@ -148,8 +148,10 @@ impl Destination {
         {
             return Err(self.unreachable(format!("its name {host} does not resolve")));
         }
-        let mut connecting = local
-            .quic
+        let outlet = (lane == Lane::Bulk).then(|| local.outlets.choose()).flatten();
+        let mut connecting = outlet
+            .as_ref()
+            .unwrap_or(&local.quic)
             .connect_with(local.client_config(address), address, &dns_name(self.name))
             .map_err(|error| self.unreachable(error))?;
         let silent = |_| self.unreachable("no answer to the handshake");

@@ -28,7 +28,7 @@ const PEERS_KEPT: usize = 4_096;
 /// How long `close` waits for the peers to be notified.
 const CLOSE_WAIT: Duration = Duration::from_millis(200);
 
-/// Sends and receives for one process. Cheap to clone; all clones share one socket.
+/// Sends and receives for one process. Cheap to clone; all clones share its sockets.
 #[derive(Clone, Debug)]
 pub struct Endpoint {
     inner: Arc<EndpointInner>,
@@ -247,11 +247,18 @@ impl Endpoint {
         server::serve(Arc::clone(&self.inner.local), service, shutdown).await;
     }
 
-    /// Notifies the peers and closes the socket.
+    /// Notifies the peers and closes the sockets.
     pub fn close(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            self.inner.local.quic.close(VarInt::from_u32(0), b"closing");
-            let _ = tokio::time::timeout(CLOSE_WAIT, self.inner.local.quic.wait_idle()).await;
+            let mut all = self.inner.local.outlets.take();
+            all.push(self.inner.local.quic.clone());
+            for quic in &all {
+                quic.close(VarInt::from_u32(0), b"closing");
+            }
+            let until = tokio::time::Instant::now() + CLOSE_WAIT;
+            for quic in &all {
+                let _ = tokio::time::timeout_at(until, quic.wait_idle()).await;
+            }
         })
     }
 }

@@ -16,7 +16,6 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
-use dfs_metrics::Count;
 use lru::LruCache;
 use parking_lot::Mutex;
 use quinn::udp::{RecvMeta, Transmit};
@@ -157,9 +156,7 @@ impl AsyncUdpSocket for FilteredSocket {
     }
 
     fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
-        self.socket.try_send(transmit)?;
-        Count::SentBytes.add(transmit.contents.len() as u64);
-        Ok(())
+        self.socket.try_send(transmit)
     }
 
     fn poll_recv(
@@ -169,8 +166,6 @@ impl AsyncUdpSocket for FilteredSocket {
         received: &mut [RecvMeta],
     ) -> Poll<io::Result<usize>> {
         let count = ready!(self.socket.poll_recv(cx, buffers, received))?;
-        let bytes: usize = received.iter().take(count).map(|meta| meta.len).sum();
-        Count::ReceivedBytes.add(bytes as u64);
         for (buffer, meta) in buffers.iter().zip(received.iter_mut()).take(count) {
             let Some(opening) = opening(&buffer[..meta.len]) else {
                 continue;
@@ -192,10 +187,8 @@ impl AsyncUdpSocket for FilteredSocket {
         self.socket.max_transmit_segments()
     }
 
-    /// quinn sizes each receive buffer as this many of the largest datagrams, 128 MiB in all with
-    /// the socket's own figure. The kernel merges at most 64 KiB, a little more than one of those.
     fn max_receive_segments(&self) -> usize {
-        self.socket.max_receive_segments().min(2)
+        self.socket.max_receive_segments()
     }
 
     fn may_fragment(&self) -> bool {

@@ -25,6 +25,7 @@ mod liveness;
 mod local;
 pub mod machine;
 pub mod names;
+mod outlets;
 mod pacing;
 pub mod peer;
 pub mod quorum;

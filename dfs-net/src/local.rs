@@ -17,15 +17,16 @@ use quinn::{ClientConfig, ServerConfig};
 use crate::error::NetError;
 use crate::initials::FilteredSocket;
 use crate::liveness::greeting::WatchSecret;
+use crate::outlets::Outlets;
 use crate::refusals::Refusals;
 use crate::runtime::InlineRuntime;
-use crate::socket::Socket;
 use crate::transport;
 use crate::validity::Validator;
 
 pub(crate) struct Local {
     pub(crate) quic: quinn::Endpoint,
     pub(crate) socket: Arc<FilteredSocket>,
+    pub(crate) outlets: Outlets,
     pub(crate) cluster: ClusterId,
     pub(crate) name: NodeName,
     pub(crate) protocols: Mutex<Protocols>,
@@ -82,16 +83,18 @@ impl Local {
         };
         // Nothing is accepted before `accept_connections`: a process that only sends requests must
         // not collect handshakes of strangers.
-        let socket = Arc::new(Socket::new(socket).map_err(fail)?);
-        let runtime = Arc::new(InlineRuntime(Arc::clone(&socket)));
+        let (runtime, socket) = InlineRuntime::with_socket(socket).map_err(fail)?;
         let socket = Arc::new(FilteredSocket::new(socket));
         let config = transport::endpoint_config();
         let sieved = Arc::clone(&socket) as _;
         let quic = quinn::Endpoint::new_with_abstract_socket(config, None, sieved, runtime).map_err(fail)?;
         let address = quic.local_addr().map_err(fail)?;
+        let workers = tokio::runtime::Handle::current().metrics().num_workers();
+        let spreads = workers > 1 && matches!(credentials.name().role, Role::Client | Role::Admin);
         Ok(Self {
             quic,
             socket,
+            outlets: Outlets::new(listen.ip(), if spreads { workers } else { 0 }),
             cluster: credentials.cluster(),
             name: credentials.name(),
             protocols: Mutex::new(protocols),

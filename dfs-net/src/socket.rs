@@ -15,6 +15,7 @@ use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use dfs_metrics::Count;
 use parking_lot::Mutex;
 use quinn::udp::{BATCH_SIZE, RecvMeta, Transmit, UdpSocketState};
 use quinn::{AsyncUdpSocket, UdpPoller};
@@ -159,7 +160,9 @@ impl AsyncUdpSocket for Socket {
         BURST.with_borrow_mut(|burst| match burst {
             Some(burst) => burst.add(transmit, &|transmit| self.send_now(transmit)),
             None => self.send_now(transmit),
-        })
+        })?;
+        Count::SentBytes.add(transmit.contents.len() as u64);
+        Ok(())
     }
 
     fn poll_recv(
@@ -175,6 +178,7 @@ impl AsyncUdpSocket for Socket {
                     if count < buffers.len().min(BATCH_SIZE) {
                         event.clear_ready();
                     }
+                    Count::ReceivedBytes.add(received[..count].iter().map(|meta| meta.len as u64).sum());
                     return Poll::Ready(Ok(count));
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => event.clear_ready(),
@@ -192,8 +196,10 @@ impl AsyncUdpSocket for Socket {
         self.state.max_gso_segments().min(TRANSMIT_DATAGRAMS)
     }
 
+    /// quinn sizes each receive buffer as this many of the largest datagrams, 128 MiB in all with
+    /// the socket's own figure. The kernel merges at most 64 KiB, a little more than one of those.
     fn max_receive_segments(&self) -> usize {
-        self.state.gro_segments()
+        self.state.gro_segments().min(2)
     }
 
     fn may_fragment(&self) -> bool {

@@ -158,10 +158,14 @@ pub(crate) async fn socket(listen: SocketAddr) -> Result<UdpSocket, NetError> {
             reason,
         }
     })?;
-    // Root may exceed the system's limit; other users get as much as it allows.
-    if sockopt::set_socket_recv_buffer_size_force(&socket, SOCKET_BUFFER_BYTES).is_err() {
-        let _ = sockopt::set_socket_recv_buffer_size(&socket, SOCKET_BUFFER_BYTES);
-    }
-    let _ = sockopt::set_socket_send_buffer_size(&socket, SOCKET_BUFFER_BYTES);
+    enlarge_buffers(&socket);
     Ok(socket)
+}
+
+/// Root may exceed the system's limit; other users get as much as it allows.
+pub(crate) fn enlarge_buffers(socket: &UdpSocket) {
+    if sockopt::set_socket_recv_buffer_size_force(socket, SOCKET_BUFFER_BYTES).is_err() {
+        let _ = sockopt::set_socket_recv_buffer_size(socket, SOCKET_BUFFER_BYTES);
+    }
+    let _ = sockopt::set_socket_send_buffer_size(socket, SOCKET_BUFFER_BYTES);
 }

@@ -4,7 +4,7 @@ use std::pin::Pin;
 
 use crate::failure::Outcome;
 
-/// One thread handles all packets of an endpoint. More workers than this only pass work around.
+/// Each worker of a mount also has a FUSE thread and a socket, with their buffers.
 const MAX_WORKERS: usize = 8;
 
 /// Raises the limit of file descriptors to the hard limit and returns it. The low soft limit exists
