@@ -6,6 +6,7 @@ mod ask;
 mod assembly;
 mod audit;
 mod byzantine;
+mod checkpoint;
 mod chore;
 mod clock;
 mod cluster;

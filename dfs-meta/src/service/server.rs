@@ -22,6 +22,7 @@ use tracing::{error, info, warn};
 use super::access::key_reports::KeyReports;
 use super::assembly::{Parts, assemble};
 use super::byzantine::Byzantine;
+use super::checkpoint::checkpoint;
 use super::clock::Clock;
 use super::cluster::metrics;
 use super::damage::Damage;
@@ -140,7 +141,7 @@ impl MetaServer {
             let mut is_finalized = false;
             loop {
                 is_finalized = is_finalized || self.follow_finalizing().await;
-                tokio::time::sleep(WATCH_EVERY).await;
+                dfs_tasks::beat::pause(WATCH_EVERY).await;
                 if let Some(why) = self.shared.consensus.status().stopped {
                     return why;
                 }
@@ -153,7 +154,11 @@ impl MetaServer {
         if let Some(why) = &failure {
             error!(why, "the metadata server stops");
         }
-        self.close().await;
+        let is_written = self.close().await;
+        if is_written && failure.is_none() {
+            checkpoint(Arc::clone(&self.store)).await;
+        }
+        info!(me = %self.me, "the metadata server is closed");
         failure.map_or(Ok(()), |why| Err(Stopped { me: self.me, why }.into()))
     }
 
@@ -169,7 +174,8 @@ impl MetaServer {
         matches!(dfs_tasks::spawn_blocking(move || data.finalize()).await, Ok(Ok(())))
     }
 
-    async fn close(&self) {
+    /// Returns whether the applied state is written out.
+    async fn close(&self) -> bool {
         self.room.close();
         self.stop.cancel();
         self.tasks.close();
@@ -180,18 +186,18 @@ impl MetaServer {
         self.endpoint.close().await;
         let store = Arc::clone(&self.store);
         // The log already makes commands durable. This makes the next start quick.
-        match dfs_tasks::spawn_blocking(move || {
+        let written = dfs_tasks::spawn_blocking(move || {
             store.drain()?;
             store.below().flush()?;
             store.below().digest()
         })
-        .await
-        {
+        .await;
+        match &written {
             Ok(Ok(written)) => info!(digest = %written.digest, "the applied state is written out"),
             Ok(Err(e)) => warn!(error = %e, "the applied state was not written out; it is rebuilt at the next start"),
             Err(e) => warn!(error = %e, "writing out the applied state was cut off"),
         }
-        info!(me = %self.me, "the metadata server is closed");
+        matches!(written, Ok(Ok(_)))
     }
 }
 
@@ -304,7 +310,7 @@ fn first_report(config: &ClusterConfig, credentials: &Credentials) -> ServiceRep
 /// Measures the free space on the disk at regular intervals.
 async fn watch_room(room: Arc<Room>) {
     loop {
-        tokio::time::sleep(LOOK_AT_ROOM_EVERY).await;
+        dfs_tasks::beat::pause(LOOK_AT_ROOM_EVERY).await;
         let room = Arc::clone(&room);
         let _ = dfs_tasks::spawn_blocking(move || room.look()).await;
     }

@@ -92,6 +92,24 @@ fn read_ahead(database: &Path) -> Option<mpsc::SyncSender<()>> {
     Some(wanted)
 }
 
+fn open_sled(path: &Path) -> sled::Result<sled::Db> {
+    let config = sled::Config::new()
+        .path(path)
+        .cache_capacity(CACHE_BYTES)
+        .flush_every_ms(Some(FLUSH_EVERY_MS));
+    let start = Instant::now();
+    loop {
+        match config.open() {
+            // sled closes a database in the background, and a process that was just forked has a
+            // copy of the lock until it runs its program.
+            Err(error) if is_locked(&error) && start.elapsed() < LOCK_PATIENCE => {
+                thread::sleep(Duration::from_millis(10));
+            }
+            opened => return opened,
+        }
+    }
+}
+
 pub(super) fn backend(doing: &'static str) -> impl Fn(sled::Error) -> StoreError {
     move |source| StoreError::Backend {
         doing,
@@ -109,24 +127,11 @@ pub(super) struct Database {
 impl Database {
     /// Opens or creates the database, and computes the sum of its rows.
     pub(super) fn open(path: PathBuf) -> Result<(Self, Sum), OpenError> {
-        let config = sled::Config::new()
-            .path(&path)
-            .cache_capacity(CACHE_BYTES)
-            .flush_every_ms(Some(FLUSH_EVERY_MS));
         let _reading = read_ahead(&path);
         // Recovery may panic on damaged files, which only means that the database does not open.
         let start = Instant::now();
         let opened = tolerated(|| {
-            let database = loop {
-                match config.open() {
-                    // sled closes a database in the background, and a process that was just
-                    // forked has a copy of the lock until it runs its program.
-                    Err(error) if is_locked(&error) && start.elapsed() < LOCK_PATIENCE => {
-                        thread::sleep(Duration::from_millis(10));
-                    }
-                    opened => break opened?,
-                }
-            };
+            let database = open_sled(&path)?;
             if !database.was_recovered() {
                 remove_blobs(&path)?;
             }
@@ -183,6 +188,20 @@ impl Database {
         self.handles
             .as_ref()
             .ok_or_else(|| StoreError::Broken("it is used after it was closed".into()))
+    }
+
+    /// Closes the database, and has sled write its page table. sled does that only when it opens a
+    /// database, after it has read all that was written since the last time, garbage included.
+    pub(super) fn close_with_checkpoint(&mut self) -> Result<(), StoreError> {
+        let _ = self.begin_close().recv_timeout(CLOSES_WITHIN);
+        let _reading = read_ahead(&self.path);
+        let reopened = tolerated(|| open_sled(&self.path).map(drop));
+        let reopened = reopened.map_err(|_| StoreError::Broken("its recovery panicked on damaged files".into()))?;
+        reopened.map_err(backend("making a checkpoint"))
+    }
+
+    pub(super) const fn is_closed(&self) -> bool {
+        self.handles.is_none()
     }
 
     /// Closes the database in a thread of its own. The returned channel closes when that is done.

@@ -148,6 +148,17 @@ impl SledStore {
         self.current.read().flush()
     }
 
+    pub fn bytes_on_disk(&self) -> Result<u64, StoreError> {
+        self.current.read().bytes_on_disk()
+    }
+
+    /// Spares the next start the reading of sled's log. The store cannot be used afterwards.
+    pub fn close_with_checkpoint(&self) -> Result<(), StoreError> {
+        let mut writing = self.writing.lock();
+        writing.compaction.give_up("the server stops");
+        self.current.write().close_with_checkpoint()
+    }
+
     fn items<'a>(&'a self, database: &'a Database) -> Result<Items<'a>, StoreError> {
         Ok(Items {
             tree: database.tree()?,
@@ -241,6 +252,9 @@ impl Store for SledStore {
 
     fn compact(&self, disk: DiskRoom) -> Result<bool, StoreError> {
         let mut writing = self.writing.lock();
+        if self.current.read().is_closed() {
+            return Ok(false);
+        }
         let WriteState {
             sum,
             number,

@@ -43,6 +43,29 @@ fn a_store_with_a_lost_or_changed_row_does_not_open() {
     assert!(error.detail.contains("do not add up"), "{error}");
 }
 
+#[test]
+fn a_checkpoint_writes_the_page_table_and_keeps_all_rows() {
+    let directory = tempfile::tempdir().unwrap();
+    let page_tables = || {
+        let files = std::fs::read_dir(directory.path().join("0")).unwrap();
+        let names = files.map(|file| file.unwrap().file_name().into_string().unwrap());
+        names.filter(|name| name.starts_with("snap.")).collect::<Vec<_>>()
+    };
+    let store = SledStore::open(directory.path(), Plain).unwrap();
+    for commit in 1..=600_u32 {
+        let (key, value) = (commit.to_be_bytes(), value(commit));
+        store.commit(batch(&[(&key, Some(&value))])).unwrap();
+    }
+    let (digest, before) = (store.digest().unwrap(), page_tables());
+    store.close_with_checkpoint().unwrap();
+    let after = page_tables();
+    assert!(after > before, "{after:?}");
+    assert!(store.get(b"any").is_err());
+    let started = SledStore::open(directory.path(), Plain).unwrap();
+    assert_eq!(started.digest().unwrap(), digest);
+    assert_eq!(started.scan(&[], &[0xff], usize::MAX).unwrap().len(), 600);
+}
+
 /// Copies the files of an open store, as the death of its process would leave them.
 fn copy_files(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();

@@ -114,7 +114,9 @@ impl Run<'_> {
             .into_iter()
             .filter(|name| leader != *name);
         let name = followers.nth(follower).context("a follower is missing")?;
+        let began = Instant::now();
         end(name);
+        self.report(&format!("the stop before {what}"), began)?;
         sleep(Duration::from_secs(2));
         let (wanted, _) = self.progress(name).context("the cluster has no status")?;
         let began = Instant::now();
