@@ -116,7 +116,7 @@ impl Run<'_> {
         let name = followers.nth(follower).context("a follower is missing")?;
         let began = Instant::now();
         end(name);
-        self.report(&format!("the stop before {what}"), began)?;
+        println!("the stop before {what}: {:.1?}", began.elapsed());
         sleep(Duration::from_secs(2));
         let (wanted, _) = self.progress(name).context("the cluster has no status")?;
         let began = Instant::now();
