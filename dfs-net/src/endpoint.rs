@@ -250,6 +250,9 @@ impl Endpoint {
     /// Notifies the peers and closes the sockets.
     pub fn close(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
+            // A process that stays to finish work on its disk must not answer probes of its
+            // liveness, or its peers would wait for it.
+            self.inner.local.quic.set_server_config(None);
             let mut all = self.inner.local.outlets.take();
             all.push(self.inner.local.quic.clone());
             for quic in &all {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use dfs_common::config::{CipherLibrary, ClusterConfig};
 use dfs_common::wire::PROTOCOL_VERSION;
@@ -154,9 +154,10 @@ impl MetaServer {
         if let Some(why) = &failure {
             error!(why, "the metadata server stops");
         }
+        let stopping_since = Instant::now();
         let is_written = self.close().await;
         if is_written && failure.is_none() {
-            checkpoint(Arc::clone(&self.store)).await;
+            checkpoint(Arc::clone(&self.store), Arc::clone(&self.data), stopping_since).await;
         }
         info!(me = %self.me, "the metadata server is closed");
         failure.map_or(Ok(()), |why| Err(Stopped { me: self.me, why }.into()))

@@ -72,6 +72,18 @@ fn remove_blobs(database: &Path) -> std::io::Result<()> {
     std::fs::read_dir(database.join("blobs"))?.try_for_each(|blob| std::fs::remove_file(blob?.path()))
 }
 
+/// sled would take a page table that it had not finished writing for the newest one, and report
+/// damage. It removes the one before only after it has renamed the new one.
+fn remove_unfinished_page_tables(database: &Path) {
+    let files = std::fs::read_dir(database).into_iter().flatten().flatten();
+    for path in files.map(|file| file.path()) {
+        if path.extension().is_some_and(|it| it == "generating") {
+            // If it stays, the database is rebuilt.
+            let _ = std::fs::remove_file(path);
+        }
+    }
+}
+
 /// Has the kernel read sled's file in order, until the result is dropped. A start reads most of it,
 /// but out of order and with few requests at a time, which leaves an SSD mostly idle.
 fn read_ahead(database: &Path) -> Option<mpsc::SyncSender<()>> {
@@ -127,6 +139,7 @@ pub(super) struct Database {
 impl Database {
     /// Opens or creates the database, and computes the sum of its rows.
     pub(super) fn open(path: PathBuf) -> Result<(Self, Sum), OpenError> {
+        remove_unfinished_page_tables(&path);
         let _reading = read_ahead(&path);
         // Recovery may panic on damaged files, which only means that the database does not open.
         let start = Instant::now();

@@ -66,6 +66,19 @@ fn a_checkpoint_writes_the_page_table_and_keeps_all_rows() {
     assert_eq!(started.scan(&[], &[0xff], usize::MAX).unwrap().len(), 600);
 }
 
+#[test]
+fn a_checkpoint_that_was_cut_off_is_no_damage() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = SledStore::open(directory.path(), Plain).unwrap();
+    store.commit(batch(&[(b"key", Some(&value(1)))])).unwrap();
+    let digest = store.digest().unwrap();
+    store.close_with_checkpoint().unwrap();
+    let unfinished = directory.path().join("0/snap.00000000FFFFFFFF.generating");
+    std::fs::write(unfinished, [7; 100]).unwrap();
+    let started = SledStore::open(directory.path(), Plain).unwrap();
+    assert_eq!(started.digest().unwrap(), digest);
+}
+
 /// Copies the files of an open store, as the death of its process would leave them.
 fn copy_files(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();

@@ -147,6 +147,26 @@ async fn an_end_is_noticed_at_once_and_ends_requests_under_way() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_closed_endpoint_is_dead_although_its_process_stays() {
+    let ca = authority();
+    let address = TcpListener::bind(any_port()).unwrap().local_addr().unwrap();
+    let server = Endpoint::bind(&ca.issue(SERVER).unwrap(), address).await.unwrap();
+    let stop = CancellationToken::new();
+    tokio::spawn({
+        let (server, stop) = (server.clone(), stop.clone());
+        async move { server.serve(Arc::new(Echo), stop).await }
+    });
+    let (_endpoint, peer) = caller(&ca, address).await;
+    assert!(ask(&peer, false).await.unwrap());
+    let watched = watch(&peer, None);
+    sleep(Duration::from_millis(200)).await;
+    assert!(!watched.is_finished());
+    stop.cancel();
+    server.close().await;
+    assert!(within(LONG, watched).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn another_process_in_its_place_is_its_death() {
     let ca = authority();
     // Only the answer on TCP shows that the process is another, so the port must be free there.
