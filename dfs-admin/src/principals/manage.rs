@@ -5,7 +5,7 @@ use dfs_client::AdminClient;
 use dfs_command::{Failure, Outcome};
 use dfs_common::id_map::UNMAPPED;
 use dfs_common::principal::{FIRST_GID, FIRST_UID, LARGE_UID};
-use dfs_common::wire::listing::NewId;
+use dfs_common::wire::listing::{NewId, PrincipalSet};
 use dfs_common::wire::members::LoginChange;
 use dfs_common::{
     ErrorCode, HostMap, IdMap, IdRange, Principal, PrincipalChange, PrincipalKind, PrincipalName, Principals, Role,
@@ -220,6 +220,19 @@ fn free_id_among(known: &Principals, wanted: &NewId) -> Option<u32> {
     (first..UNMAPPED).take(10_000_000).find(is_free)
 }
 
+/// Two names may share a uid on purpose, as on any Unix, so that is only a warning. A failed lookup
+/// is no reason to fail a change that is made.
+async fn warn_of_shared_uid(client: &AdminClient, User { name, uid, .. }: &User) {
+    let known = client.principals_in(PrincipalSet::WithUids(vec![*uid])).await;
+    let mut all = known.iter().flat_map(|known| &known.all);
+    if let Some(other) = all.find(|it| it.user.name != *name) {
+        let other = &other.user.name;
+        report::note(&format!(
+            "{name} owns all files and buckets of {other}, who has or had the uid {uid}"
+        ));
+    }
+}
+
 pub(crate) async fn add(
     admin: &Admin,
     PrincipalRequest { name, is }: &PrincipalRequest,
@@ -246,6 +259,9 @@ pub(crate) async fn add(
         with_free_id(&client, NewId::Uid(kind.map().cloned()), &change).await?
     };
     let user = with_uid(uid)?;
+    if is.uid.is_some() {
+        warn_of_shared_uid(&client, &user).await;
+    }
     let id = id.ok_or_else(|| Failure::new(format!("{name} has got no number")))?;
     let principal = Principal {
         id,
@@ -275,9 +291,14 @@ async fn change(
     let is_removal = matches!(change, PrincipalChange::Remove(..));
     let is_out = is_removal || matches!(&change, PrincipalChange::Set(_, user, _) if user.disabled);
     if !(is_removal && removed.is_some()) {
-        client.change_principals(change).await.map_err(Failure::plain)?;
+        client.change_principals(change.clone()).await.map_err(Failure::plain)?;
     }
     report::step(&format!("{name} {done}"));
+    if let PrincipalChange::Set(_, user, _) = &change
+        && user.uid != principal.user.uid
+    {
+        warn_of_shared_uid(&client, user).await;
+    }
     if is_out {
         cert::rotate_held(loaded, &client, principal.id.into()).await?;
     }

@@ -58,7 +58,7 @@ pub(crate) fn usage_cells(bytes: (u64, Option<u64>), inodes: (u64, Option<u64>))
 
 fn print(views: &[VolumeView]) {
     if views.is_empty() {
-        output::line("no volumes; see: dfs volume create --help");
+        output::line("no volumes found; see: dfs volume create --help");
         return;
     }
     let mut table = Table::new(&["PATH", "USED", "LIMIT", "INODES", "LIMIT"]);

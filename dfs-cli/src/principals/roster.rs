@@ -64,7 +64,7 @@ fn cells(view: &RosterView) -> Vec<(&'static str, String)> {
 
 pub(super) fn print<T>(noun: &str, views: &[T], cells: fn(&T) -> Vec<(&'static str, String)>) {
     let Some(first) = views.first() else {
-        return output::line(&format!("there are no {noun}s; see: dfs {noun} add --help"));
+        return output::line(&format!("no {noun}s found; see: dfs {noun} add --help"));
     };
     let head: Vec<_> = cells(first).into_iter().map(|(head, _)| head).collect();
     let mut table = Table::new(&head);

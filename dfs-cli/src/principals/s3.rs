@@ -30,7 +30,7 @@ pub(crate) fn manage(verb: &S3Verb) -> Outcome {
 
 fn print_keys(views: &[KeyView]) {
     Columns::of(views)
-        .if_empty("no access key is valid; make one: dfs s3 key add USER")
+        .if_empty("no valid access key found; make one: dfs s3 key add USER")
         .column("ACCESS KEY", |it| &it.access_key)
         .column("USER", |it| &it.user)
         .column("PERMISSIONS", |it| &it.permissions)

@@ -100,7 +100,7 @@ fn verify_with_cluster(text: &str, cluster: &ClusterArgs) -> Outcome<Claims> {
 
 fn print(views: &[TokenView]) {
     Columns::of(views)
-        .if_empty("no token is valid")
+        .if_empty("no valid token found")
         .column("ID", |it| &it.id)
         .column("FROM", |it| &it.user)
         .column("TO", |it| &it.holder)

@@ -15,19 +15,25 @@ enum Field {
     Groups,
     Disabled,
     Enabled,
+    /// The flags of an account in Active Directory.
+    AccountControl,
 }
+
+/// `ACCOUNTDISABLE`, among those flags.
+const ACCOUNT_DISABLED: u32 = 2;
 
 /// The headings of each field, the best first, and its name in `--only`. A column `name` often has
 /// what people call each other, and LDAP's `uid` is a name.
 #[rustfmt::skip]
-const HEADINGS: [(Field, &str, &[&str]); 7] = [
+const HEADINGS: [(Field, &str, &[&str]); 8] = [
     (Field::Name, "name", &["username", "user", "login", "samaccountname", "userprincipalname", "name", "email", "emailaddress", "mail"]),
     (Field::Roles, "roles", &["roles", "role"]),
     (Field::Uid, "uid", &["uidnumber", "uid"]),
     (Field::Gid, "gid", &["gidnumber", "gid"]),
     (Field::Groups, "groups", &["groups", "group"]),
-    (Field::Disabled, "disabled", &["disabled", "isdisabled", "suspended", "blocked", "locked", "blockcredential"]),
+    (Field::Disabled, "disabled", &["disabled", "isdisabled", "suspended", "blocked", "locked", "blockcredential", "accountdisabled", "nsaccountlock", "islocked", "issuspended"]),
     (Field::Enabled, "disabled", &["enabled", "isenabled", "accountenabled", "active", "isactive", "state", "status", "accountstatus"]),
+    (Field::AccountControl, "disabled", &["useraccountcontrol"]),
 ];
 
 /// `User Name`, `user_name` and `userName` are one heading. Google adds remarks such as
@@ -139,7 +145,7 @@ impl Columns {
                 _ if text.is_empty() => {}
                 Field::Uid => user.uid = Some(number(text).map_err(|why| wrong("uid", why))?),
                 Field::Gid => user.gid = Some(gid(roster, text).map_err(|why| wrong("group", why))?),
-                Field::Disabled | Field::Enabled => {
+                Field::Disabled | Field::Enabled | Field::AccountControl => {
                     let disabled = is_disabled(field, text).map_err(|why| wrong("state", why))?;
                     user.disabled = Some(disabled || user.disabled == Some(true));
                 }
@@ -187,15 +193,17 @@ fn gid(roster: &Roster, text: &str) -> Result<u32, String> {
 }
 
 fn is_disabled(field: Field, text: &str) -> Result<bool, String> {
+    if field == Field::AccountControl {
+        return number(text).map(|flags| flags & ACCOUNT_DISABLED != 0);
+    }
     match text.to_ascii_lowercase().as_str() {
         "true" | "t" | "yes" | "y" | "1" => Ok(field == Field::Disabled),
         "false" | "f" | "no" | "n" | "0" => Ok(field == Field::Enabled),
-        "disabled" | "inactive" | "suspended" | "blocked" | "archived" | "deprovisioned" | "staged" | "locked_out" => {
-            Ok(true)
-        }
+        "disabled" | "inactive" | "suspended" | "blocked" | "archived" | "deprovisioned" | "staged" | "locked_out"
+        | "locked" | "terminated" | "deactivated" | "deleted" => Ok(true),
         "enabled" | "active" | "provisioned" | "recovery" | "password_expired" => Ok(false),
         _ => Err(format!(
-            "{} is none of true, false, enabled and disabled; see: --only",
+            "{} is unknown; write enabled or disabled, or see: --only",
             shown(text)
         )),
     }

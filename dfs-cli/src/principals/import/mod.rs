@@ -4,6 +4,7 @@ mod columns;
 mod rows;
 mod text;
 
+use std::collections::VecDeque;
 use std::fs::File;
 use std::io::Read;
 
@@ -22,6 +23,10 @@ use crate::calling;
 
 /// Bad rows in the answer of `-o json`. Standard error gets all of them.
 const LISTED_MAX: usize = 1_000;
+
+/// So many rows without a uid wait for those with one. They would otherwise get numbers that later
+/// rows ask for, and own those users' files.
+const DEFERRED_MAX: usize = 100_000;
 
 #[derive(Debug, Default, Serialize)]
 struct Report {
@@ -48,6 +53,14 @@ struct Batch {
 }
 
 impl Report {
+    async fn send_if_full(&mut self, client: &AdminClient, batch: &mut Batch, progress: &Progress) -> Outcome<()> {
+        if batch.users.len() + batch.problems.len() >= IMPORTED_MAX {
+            self.send(client, std::mem::take(batch)).await?;
+            progress.show(self.added + self.unchanged + self.refused, 0);
+        }
+        Ok(())
+    }
+
     async fn send(&mut self, client: &AdminClient, Batch { users, mut problems }: Batch) -> Outcome<()> {
         if let Some(&(first, _)) = users.first() {
             let outcome = client
@@ -55,7 +68,9 @@ impl Report {
                 .await;
             let outcome = outcome.map_err(|error| match error.code {
                 ErrorCode::BadMessage => Failure::new("users can be imported only after: dfs upgrade finalize"),
-                _ => Failure::plain(error.context(format!("the import stops at line {first}; it can be repeated"))),
+                _ => {
+                    Failure::plain(error.context(format!("the import stops at line {first}; repeat it with all rows")))
+                }
             })?;
             self.added += u64::from(outcome.added);
             self.unchanged += users
@@ -98,19 +113,26 @@ pub(crate) fn run(arguments: &ImportUsersArgs) -> Outcome {
         let client = admin.client().await?;
         let (roster, progress) = (client.roster().await?, Progress::new("rows"));
         let (mut report, mut batch) = (Report::default(), Batch::default());
+        let mut deferred = VecDeque::new();
         let ended = loop {
             match rows.next(&roster) {
+                Ok(Some((line, Ok(user)))) if user.uid.is_none() => deferred.push_back((line, user)),
                 Ok(Some((line, Ok(user)))) => batch.users.push((line, user)),
                 Ok(Some((line, Err(problem)))) => batch.problems.push(Problem { line, problem }),
                 Ok(None) => break Ok(()),
                 Err(why) => break Err(unreadable(why)),
             }
-            if batch.users.len() + batch.problems.len() >= IMPORTED_MAX {
-                report.send(&client, std::mem::take(&mut batch)).await?;
-                progress.show(report.added + report.unchanged + report.refused, 0);
+            if deferred.len() > DEFERRED_MAX {
+                batch.users.extend(deferred.pop_front());
             }
+            report.send_if_full(&client, &mut batch, &progress).await?;
         };
+        for row in deferred {
+            batch.users.push(row);
+            report.send_if_full(&client, &mut batch, &progress).await?;
+        }
         report.send(&client, batch).await?;
+        report.problems.sort_by_key(|it| it.line);
         drop(progress);
         let Report {
             added,

@@ -224,6 +224,8 @@ mod tests {
             br#"{"username": "ana", "roles": ["engineer", "analyst"], "uid": 2001, "enabled": true, "more": {}}"#,
             &utf16(tabs, u16::to_le_bytes),
             &utf16(tabs, u16::to_be_bytes),
+            &utf16(tabs, u16::to_le_bytes)[2..],
+            &utf16(tabs, u16::to_be_bytes)[2..],
         ] {
             let users: Vec<_> = read(file).unwrap().into_iter().map(|(_, user)| user).collect();
             assert_eq!(users, [Ok(wanted.clone())], "{}", file.escape_ascii());
@@ -236,6 +238,9 @@ mod tests {
             "Email Address [Required],Status [READ ONLY]\na@example.org,Suspended\nb@example.org,Active\n",
             "login,status\na,DEPROVISIONED\nb,PROVISIONED\n",
             "name,enabled,Account Status\na,true,suspended\nb,true,active\n",
+            "sAMAccountName,userAccountControl\na,66050\nb,66048\n",
+            "uid,uidNumber,nsAccountLock\na,7,TRUE\nb,8,FALSE\n",
+            "name,status\na,Terminated\nb,Active\n",
             "name,is_active,locked\na,t,t\nb,t,f\n",
             "User principal name,Block credential\na@example.org,True\nb@example.org,False\n",
         ] {

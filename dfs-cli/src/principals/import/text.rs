@@ -46,6 +46,9 @@ pub(super) fn decoded(mut input: Box<dyn Read>) -> io::Result<Box<dyn Read>> {
         [0xef, 0xbb, 0xbf] => (3, None),
         [0xff, 0xfe, ..] => (2, Some(u16::from_le_bytes)),
         [0xfe, 0xff, ..] => (2, Some(u16::from_be_bytes)),
+        // Headings and JSON begin in ASCII.
+        [1..=0x7f, 0, ..] => (0, Some(u16::from_le_bytes)),
+        [0, 1..=0x7f, ..] => (0, Some(u16::from_be_bytes)),
         _ => (0, None),
     };
     let rest: Box<dyn Read> = Box::new(Cursor::new(head.split_off(mark)).chain(input));

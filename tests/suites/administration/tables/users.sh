@@ -35,3 +35,15 @@ wait
 is "$({ dfs user list --search racer -o json; dfs service list -o json; } | jq '.[].uid' | sort -u | wc -l)" 12
 is "$(dfs group list -o json | jq '.[].gid' | sort -u | wc -l)" 7
 fails 'never used again' dfs user add racer1
+
+# A row without a uid does not take the one that a later row asks for.
+next=$(($(dfs user add last > /dev/null; dfs user show last -o json | jq .uid) + 1))
+{ printf 'name,uid\nfirst,\n'; seq 8001 8300 | sed 's/.*/n&,&/'; echo "second,$next"; } | dfs user import - > /dev/null
+is "$(dfs user show second -o json | jq .uid)" "$next"
+
+# A uid may be shared, but not without a warning.
+dfs user remove second > /dev/null
+says 'heir owns all files and buckets of second' dfs user add heir --uid "$next"
+says 'first owns all files and buckets of cy' dfs user set first --uid 7000
+is "$(dfs user add alone --uid 7001 2>&1 > /dev/null)" ''
+says 'no users found' dfs user list --search nobody
