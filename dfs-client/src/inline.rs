@@ -93,6 +93,7 @@ impl Client {
                 above: Vec::new(),
                 name,
                 xattr,
+                opens: false,
             };
             mount.session.visit(token, lookup, mount.deadline()).await
         } else {
@@ -110,6 +111,7 @@ impl Client {
 
     /// The same for a visitor and a path of at least two names, also in one request. Returns what
     /// the first name leads to, and the outcome for the last. `None`: this is no visitor.
+    /// A file that the visitor may read needs no [`Self::check_open`] afterwards.
     #[doc(hidden)]
     pub async fn lookup_path_inline(
         &self,
@@ -126,6 +128,7 @@ impl Client {
             above: above.to_vec(),
             name: name.clone(),
             xattr: xattr.to_vec(),
+            opens: true,
         };
         let mut answers = mount.session.visit(token, lookup, mount.deadline()).await?.into_iter();
         let Some(NamespaceAnswer::Attributes(first)) = answers.next().transpose()? else {

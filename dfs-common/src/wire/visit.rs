@@ -27,6 +27,9 @@ pub enum VisitRequest {
         above: Vec<ValidName>,
         name: ValidName,
         xattr: Vec<u8>,
+        /// If the name leads to a file that the user may read, this also counts as [`Self::Open`]
+        /// for reading.
+        opens: bool,
     },
     /// Only a commit, or the creation of a file without a name.
     Change(ChangeRequest),

@@ -419,7 +419,8 @@ impl Bucket {
         Ok((key, object))
     }
 
-    /// A directory has no source. `fetched` spares the first attempt its lookup.
+    /// A directory has no source. `fetched` comes from [`Self::open_and_fetch`], and spares the
+    /// first attempt its lookup and its check of the open.
     pub(super) async fn source(&self, key: &str, fetched: Option<Fetched>) -> S3Result<(Object, Option<Source>)> {
         let fetched = &Mutex::new(fetched);
         let key = &Key::parse(key).map_err(|_| s3_error!(NoSuchKey))?;
@@ -428,6 +429,7 @@ impl Bucket {
                 return Ok((self.describe(self.attributes(key).await?).await?, None));
             }
             let first = fetched.lock().take();
+            let is_checked = first.is_some();
             let (
                 FoundFile {
                     attributes: found,
@@ -444,7 +446,12 @@ impl Bucket {
             if !may_read(&found) {
                 return Ok((self.describe(found).await?, None));
             }
-            let source = match Source::of_lookup(&self.visitor, &found, block).await {
+            let source = if is_checked && block.is_none() && found.rights.is_some() {
+                Box::pin(Source::allowed(&self.visitor, found.inode)).await
+            } else {
+                Source::of_lookup(&self.visitor, &found, block).await
+            };
+            let source = match source {
                 Err(error) if error.code == ErrorCode::AccessDenied && found.uid != self.visitor.identity.uid => {
                     tokio::time::sleep(NEW_RIGHTS_PAUSE).await;
                     return Err(ErrorCode::StaleInode.into());

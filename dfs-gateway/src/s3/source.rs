@@ -31,6 +31,13 @@ const FAST: u32 = 16 << 20;
 /// A revocation must end a download within a second.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 
+fn reading() -> OpenMode {
+    OpenMode {
+        read: true,
+        ..OpenMode::default()
+    }
+}
+
 enum Backing {
     Handle(FileHandleId),
     /// The whole content of an inline file.
@@ -58,17 +65,18 @@ impl Drop for Source {
 
 impl Source {
     pub(super) async fn open(visitor: &Arc<Visitor>, inode: InodeId) -> Result<Self> {
-        let mode = OpenMode {
-            read: true,
-            ..OpenMode::default()
-        };
         if visitor.is_sharing {
             visitor.client.check_open(inode, Purpose::Read).await?;
-            let (attributes, handle, _) = visitor.reader().open(inode, mode).await?;
-            return Ok(Self::new(visitor, attributes, Backing::Handle(handle)));
+            return Self::allowed(visitor, inode).await;
         }
-        let (attributes, handle, _) = visitor.client.open(inode, mode).await?;
+        let (attributes, handle, _) = visitor.client.open(inode, reading()).await?;
         Self::audited(visitor, attributes, Backing::Handle(handle)).await
+    }
+
+    /// For a caller of the shared session, whose open the group has just allowed and recorded.
+    pub(super) async fn allowed(visitor: &Arc<Visitor>, inode: InodeId) -> Result<Self> {
+        let (attributes, handle, _) = visitor.reader().open(inode, reading()).await?;
+        Ok(Self::new(visitor, attributes, Backing::Handle(handle)))
     }
 
     /// With its block, an inline file needs no handle.

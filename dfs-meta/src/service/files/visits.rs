@@ -83,6 +83,7 @@ async fn act(
             above,
             name,
             xattr,
+            opens,
         } => {
             check_items("directories", above.len(), ABOVE_MAX)?;
             let mut answers = Vec::new();
@@ -94,11 +95,15 @@ async fn act(
                 };
                 parent = found.inode;
             }
-            answers.extend(
-                inline::lookup(shared, sender, NamespaceRead::Lookup { parent, name }, xattr, time)
-                    .await?
-                    .0,
-            );
+            let (last, _) = inline::lookup(shared, sender, NamespaceRead::Lookup { parent, name }, xattr, time).await?;
+            if let Some(Ok(NamespaceAnswer::Attributes(found))) = last.first()
+                && opens
+                && found.file.is_some()
+                && let Some(rights) = found.rights.filter(|may| may.read)
+            {
+                note_read(shared, (sender, user), found.inode, rights.uid).await?;
+            }
+            answers.extend(last);
             Ok(MetaResponse::Read(answers))
         }
         VisitRequest::Change(change) => Ok(MetaResponse::Change(ChangeAnswer {
@@ -162,13 +167,17 @@ async fn open(
         return Err(Error::from(Refusal::NotInThisWay(inode, detail)));
     }
     if purpose == Purpose::Read {
-        let open = Open {
-            session: sender.session,
-            asker: user,
-            inode,
-            uid: Some(rights.uid),
-        };
-        volumes::note_open(shared, open).await?;
+        note_read(shared, (sender, user), inode, rights.uid).await?;
     }
     Ok(MetaResponse::Read(vec![Ok(NamespaceAnswer::Attributes(found))]))
+}
+
+async fn note_read(shared: &Shared, (sender, user): (Sender, NodeName), inode: InodeId, uid: u32) -> Result<()> {
+    let open = Open {
+        session: sender.session,
+        asker: user,
+        inode,
+        uid: Some(uid),
+    };
+    volumes::note_open(shared, open).await
 }

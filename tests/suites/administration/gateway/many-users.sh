@@ -48,6 +48,14 @@ same(each(lambda name: call(tokens[name], "PUT", neighbour(name), b"x")[0]), {40
 same(each(lambda name: open(f"{M}/open/{name}", "rb").read() == content(name)), {True})
 assert len(json.loads(run("dfs", "session", "list", "-o", "json"))) < 10
 
+# From the answer on, each download has one record: of a large file, and of an inline one.
+run("dfs", "volume", "set", f"{M}/open", "--record-opens", "true")
+for name in ("u20", "u21"):
+    same([call(tokens[name], method, name)[0] for method in ("GET", "HEAD", "GET")], [200] * 3)
+    same(call(tokens[name], "GET", "u22")[0], 403)
+    lines = [line.split() for line in run("dfs", "audit", "search", "--user", name).splitlines() if "REFUSED" not in line]
+    same([line[3] for line in lines if line[2:3] == ["open"]], [f"/open/{name}"] * 2)
+
 # The gateway remembers both tokens.
 run("dfs", "user", "disable", "u7"); run("dfs", "user", "remove", "u10")
 same([call(tokens[name], "GET", name)[0] for name in ("u7", "u10", "u8")], [403, 403, 200])
