@@ -127,20 +127,24 @@ fn a_directory_is_fetched_once_after_enough_lookups() {
 #[test]
 fn small_directories_are_fetched_sooner_while_a_program_walks_through_them() {
     let mut mount = Mount::new(8);
-    // After the recall, the directory is like another one.
+    // Recalled and forgotten, the directory is like another one.
     let mut visit = |lookups| {
         (mount.requests, mount.listed) = (0, 0);
+        // Only lookups of files count, so the subdirectory is cached already.
+        let (parent, name) = (DIRECTORY, name(FIRST));
+        mount.ask(&NamespaceRead::Lookup { parent, name }).unwrap();
         mount.look_up(lookups, |_| {});
         mount.cache.recall(&Recalls {
             run: mount.run,
             inodes: (FIRST..FIRST + 8).map(InodeId).chain([DIRECTORY]).collect(),
             ..Recalls::default()
         });
+        mount.prefetcher.forget_oldest();
         (mount.requests, mount.listed)
     };
     let walk: Vec<_> = (0..30).map(|_| visit(8).0).collect();
     assert!(
-        walk[0] == 5 && walk[3..].iter().all(|&requests| requests <= 3),
+        walk[0] == 4 && walk[3..].iter().all(|&requests| requests == 2),
         "{walk:?}"
     );
     // The first entry is a subdirectory, so these look up one file.
