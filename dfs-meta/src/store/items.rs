@@ -112,34 +112,36 @@ impl Items<'_> {
             .map(|(key, sealed)| Item { key, sealed }))
     }
 
-    /// The item that has the first row at or after `from`, also during a commit.
-    ///
-    /// One search may pass a place just before rows move there, and reach their old item just after
-    /// they have left it. A second search then finds them.
-    fn settled(self, from: &[u8]) -> Result<Option<Item>, StoreError> {
-        let mut found = self.first(from, &CHECKSUM_KEY)?;
-        while found.as_ref().is_none_or(|item| item.key != from) {
-            let again = self.first(from, &CHECKSUM_KEY)?;
-            if again == found {
-                break;
-            }
-            found = again;
-        }
-        Ok(found)
-    }
-
+    /// Also during a commit. One search may pass a place just before rows move there, and reach
+    /// their old item just after they have left it. So unless an item has a row at or before that
+    /// place, a second search must find the same.
     pub(super) fn scan(self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Row>, StoreError> {
         let (mut rows, mut from) = (Vec::new(), from.to_vec());
-        while rows.len() < limit
-            && *from < *to.min(&CHECKSUM_KEY)
-            && let Some(item) = self.settled(&from)?
-            && (item.layout() == Layout::Blocks || *item.key < *to)
-        {
-            item.visit(self.sealer, |key, value| {
-                if rows.len() < limit && *from <= *key && key < to {
-                    rows.push((key.to_vec(), value.to_vec()));
+        while rows.len() < limit && *from < *to.min(&CHECKSUM_KEY) {
+            let (mut found, settled) = (self.first(&from, &CHECKSUM_KEY)?, rows.len());
+            let item = loop {
+                let item = found
+                    .as_ref()
+                    .filter(|it| it.layout() == Layout::Blocks || *it.key < *to);
+                let mut spans_start = false;
+                if let Some(item) = item {
+                    item.visit(self.sealer, |key, value| {
+                        spans_start |= *key <= *from;
+                        if rows.len() < limit && *from <= *key && key < to {
+                            rows.push((key.to_vec(), value.to_vec()));
+                        }
+                    })?;
                 }
-            })?;
+                if spans_start {
+                    break item;
+                }
+                match self.first(&from, &CHECKSUM_KEY)? {
+                    again if again == found => break item,
+                    again => found = again,
+                }
+                rows.truncate(settled);
+            };
+            let Some(item) = item else { break };
             from = after(&item.key);
         }
         Ok(rows)

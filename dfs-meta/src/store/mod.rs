@@ -16,6 +16,7 @@ mod read_cache;
 mod sealed;
 #[cfg(test)]
 mod sealed_tests;
+mod searches;
 mod spill;
 #[cfg(test)]
 mod state_tests;

@@ -313,8 +313,7 @@ pub(super) async fn read_marked(
         shared.consensus.read_barrier().await?;
         let since = shared.reading()?;
         let usage = *shared.usage.borrow();
-        // sled's cache answers point reads in microseconds, which costs less than a change of
-        // threads.
+        // A point read costs less than a change of threads. The store notices a slow disk itself.
         let answers = if is_long {
             let reads = Arc::clone(reads);
             shared
