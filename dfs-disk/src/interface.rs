@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 use dfs_common::{DiskCall, Meaning, Scarce};
@@ -61,6 +62,8 @@ pub trait DiskFile: Send + Sync {
         Ok(())
     }
     fn let_close(&self) {}
+    /// Advises that these bytes are durable, and will not be read soon.
+    fn evict(&self, _bytes: Range<u64>) {}
 }
 
 /// What an error from this kind of call says about the disk.

@@ -2,6 +2,8 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, IoSlice, IoSliceMut, Write};
+use std::num::NonZeroU64;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,7 +11,7 @@ use std::sync::Arc;
 use dfs_metrics::{DISK, DiskOperation};
 use dfs_tasks::inline;
 use rustix::buffer::spare_capacity;
-use rustix::fs::FallocateFlags;
+use rustix::fs::{Advice, FallocateFlags, fadvise};
 use rustix::io::ReadWriteFlags;
 
 use super::files::{OpenFiles, Segment};
@@ -52,7 +54,7 @@ impl RealDisk {
             let entry = entry?;
             if entry.file_type()?.is_file() {
                 let file = self.files.with_room(|| File::open(entry.path()))?;
-                rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)?;
+                fadvise(&file, 0, None, Advice::DontNeed)?;
             }
         }
         Ok(())
@@ -244,6 +246,15 @@ impl DiskFile for RealFile {
 
     fn let_close(&self) {
         self.0.let_close();
+    }
+
+    fn evict(&self, bytes: Range<u64>) {
+        // No length would mean the rest of the file. After a failure, the pages only stay cached.
+        if let length @ Some(_) = NonZeroU64::new(bytes.end - bytes.start) {
+            let _ = self
+                .0
+                .read(|file| Ok(fadvise(file, bytes.start, length, Advice::DontNeed)?));
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -66,6 +67,7 @@ struct Inner {
     mishaps: u64,
     /// Failures of writes and syncs that were reported.
     failures: u64,
+    evicted_bytes: u64,
 }
 
 impl Inner {
@@ -185,6 +187,11 @@ impl SimDisk {
                 *live ^= mask;
             }
         }
+    }
+
+    /// What [`DiskFile::evict`] has been given in all.
+    pub fn evicted_bytes(&self) -> u64 {
+        self.inner.lock().evicted_bytes
     }
 
     /// Name and size of every file.
@@ -381,6 +388,10 @@ impl DiskFile for SimFile {
 
     fn size_bytes(&self) -> io::Result<u64> {
         Ok(self.disk.inner.lock().contents(&self.name)?.live.len() as u64)
+    }
+
+    fn evict(&self, bytes: Range<u64>) {
+        self.disk.inner.lock().evicted_bytes += bytes.end - bytes.start;
     }
 
     fn sync_data(&self) -> io::Result<()> {

@@ -10,6 +10,7 @@
 //! medium are unknown from then on. If a resource has merely run out, the log waits for it (see
 //! `trouble`).
 
+mod eviction;
 mod room;
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -23,6 +24,7 @@ use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, DiskCall, Meaning, 
 use dfs_disk::{Disk, meaning};
 use parking_lot::{Condvar, Mutex, MutexGuard, RwLock};
 
+use self::eviction::BulkRuns;
 use super::changed::ChangedSlots;
 use super::entry::Extent;
 use super::error::StoreError;
@@ -96,6 +98,7 @@ pub(super) struct State {
     frozen: Option<ChunkId>,
     dirty: Vec<Dirty>,
     syncing: bool,
+    bulk: BulkRuns,
     pub(super) free: VecDeque<FreeSegment>,
     /// Emptied segments that a reader may still use.
     pub(super) retiring: Vec<Arc<SegmentFile>>,
@@ -330,6 +333,7 @@ impl Log {
             durable: state.durable,
             before,
         };
+        state.bulk.note(draft, &place, length as u32);
         state.pending_sequences.push_back(state.active.sequence);
         state.next.0 += 1;
         state.offset += length as u32;
@@ -513,6 +517,7 @@ impl State {
             pending_chunks: HashMap::new(),
             frozen: None,
             syncing: false,
+            bulk: BulkRuns::default(),
             free: start.free,
             retiring: Vec::new(),
             slots: start.slots,

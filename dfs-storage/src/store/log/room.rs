@@ -16,19 +16,27 @@ use crate::store::types::Urgency;
 const CLEARED_BYTES: u32 = 128 << 10;
 const CLEARED_FRACTION: u32 = 4;
 
+const PAGE_BYTES: u32 = 4 << 10;
+
 impl Log {
     /// Writes zeros ahead of small records, so that they land in pages that are in memory and in
     /// blocks that have been written. Otherwise the kernel reads each page of a reused segment
-    /// first, and in a new one every sync also has to record an extent.
+    /// first, and in a new one every sync also has to record an extent. A large record covers its
+    /// pages whole, so only its last one is cleared.
     pub(super) fn clear_ahead(&self, state: &mut State, length: u32) -> Result<(), StoreError> {
         static ZEROS: [u8; CLEARED_BYTES as usize] = [0; CLEARED_BYTES as usize];
         let size = self.geometry.segment_size_bytes;
         let step = CLEARED_BYTES.min(size / CLEARED_FRACTION);
-        if state.offset + length <= state.cleared || length > step / 4 {
+        let (written, end) = (state.offset.max(state.cleared), state.offset + length);
+        let (from, to) = if length > step / 4 {
+            (written.max(end - end % PAGE_BYTES), end.next_multiple_of(PAGE_BYTES))
+        } else {
+            (written, (written / step + 1) * step)
+        };
+        if end <= state.cleared || from == to {
             return Ok(());
         }
-        let from = state.offset.max(state.cleared);
-        state.cleared = ((from / step + 1) * step).min(size);
+        state.cleared = to.min(size);
         let zeros = &ZEROS[..(state.cleared - from) as usize];
         match state.active.file.write_at(from.into(), &[zeros]) {
             Err(error) if meaning(DiskCall::Write, &error) == Meaning::Broken => {

@@ -72,6 +72,48 @@ fn zeros_are_written_ahead_of_small_records_only() {
 }
 
 #[test]
+fn the_last_page_of_a_large_record_is_written_whole() {
+    let disk = SimDisk::new();
+    let store = open(&disk);
+    let (segment, mut model) = (dfs_disk::Disk::open(&disk, "segment-00000000").unwrap(), Model::new());
+    let unused = 4096..1 << 20;
+    segment.write_at(4096, &[&vec![0xff; unused.len()]]).unwrap();
+    write(&store, &mut model, 0, 64);
+    let bytes = segment.read_vec(0, unused.end).unwrap();
+    let written = bytes.iter().rposition(|&byte| byte != 0xff).unwrap() + 1;
+    assert_eq!(written, 65 * 4096);
+    assert_eq!(contents(&store), model);
+}
+
+#[test]
+fn only_large_durable_writes_beyond_the_beginning_of_a_file_leave_the_cache() {
+    for (index, blocks, is_evicted) in [(16, 64, true), (15, 64, false), (16, 8, false)] {
+        let disk = SimDisk::new();
+        let (store, chunk) = (open(&disk), ChunkId::new(DataId::numbered(1), ChunkIndex(index)));
+        let mutation = Mutation::Write {
+            first: BlockIndex(0),
+            blocks,
+            last_length_bytes: 4096,
+            conditions: Vec::new(),
+        };
+        // More than one segment.
+        for n in 1..=20 {
+            let bytes = payload(chunk, &run(0, blocks, 4096, version(n)));
+            store
+                .apply(chain(0), chunk, version(n), origin(n), &mutation, &bytes)
+                .unwrap();
+        }
+        // A compaction would sync.
+        store.log.evict_bulk();
+        assert_eq!(disk.evicted_bytes(), 0);
+        store.sync().unwrap();
+        store.maintain(&|_| Some(Duration::ZERO)).unwrap();
+        let records = disk.evicted_bytes() / u64::from(blocks * 4096);
+        assert_eq!(records, if is_evicted { 20 } else { 0 });
+    }
+}
+
+#[test]
 fn a_failed_write_of_zeros_poisons_the_store() {
     let disk = SimDisk::new();
     let store = open(&disk);
