@@ -5,7 +5,6 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dfs_common::Principals;
 use dfs_common::wire::keys::Envelope;
 use dfs_crypto::key::fresh_secret;
 use dfs_crypto::record::RecordSealer;
@@ -335,15 +334,6 @@ impl Repository {
             .into_iter()
             .find(|entry| entry.cookie == cookie)
             .map(|entry| entry.node))
-    }
-
-    pub async fn principals(&self, manifest: &Manifest) -> Result<Principals> {
-        let (mut principals, mut earlier): (Principals, _) = (self.value(manifest.principals).await?, Vec::new());
-        for &blob in &manifest.earlier_principals {
-            earlier.extend(self.value::<Vec<dfs_common::Principal>>(blob).await?);
-        }
-        principals.all.splice(..0, earlier);
-        Ok(principals)
     }
 
     /// The segments of the audit trail, the oldest first.

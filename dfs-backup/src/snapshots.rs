@@ -1,11 +1,13 @@
 //! Makes snapshots for a command, and walks them for `dfs inventory`.
 
+use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
 use dfs_client::AdminClient;
+use dfs_common::wire::listing::PrincipalSet;
 use dfs_common::wire::namespace::{Attributes, DirectoryEntry, ENTRIES_MAX, FileKind, NamespaceAnswer, NamespaceRead};
 use dfs_common::wire::snapshots::{NewSnapshots, Unpaused};
-use dfs_common::{ErrorCode, InodeId, Snapshot};
+use dfs_common::{ErrorCode, InodeId, PrincipalName, RetryClass, Snapshot};
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::Cluster;
@@ -83,19 +85,55 @@ impl Entries {
     }
 }
 
-/// Visits everything below a directory, with its path from there, until `visit` returns `false`.
+/// With the names of more owners, all are forgotten.
+const OWNERS_MAX: usize = 100_000;
+
+/// The names of the uids that were met. `None`: no user has it.
+#[derive(Default)]
+struct Owners {
+    names: HashMap<u32, Option<PrincipalName>>,
+    /// Only administrators may ask.
+    are_secret: bool,
+}
+
+impl Owners {
+    async fn learn(&mut self, admin: &AdminClient, entries: &[DirectoryEntry]) -> Result<()> {
+        if self.names.len() > OWNERS_MAX {
+            self.names.clear();
+        }
+        let uids = entries.iter().map(|it| it.attributes.uid);
+        let new: BTreeSet<_> = uids.filter(|uid| !self.names.contains_key(uid)).collect();
+        if new.is_empty() || self.are_secret {
+            return Ok(());
+        }
+        self.names.extend(new.iter().map(|&uid| (uid, None)));
+        match admin.principals_in(PrincipalSet::WithUids(Vec::from_iter(new))).await {
+            Ok(found) => self
+                .names
+                .extend(found.all.into_iter().map(|it| (it.user.uid, Some(it.user.name)))),
+            Err(error) if error.retry_class() == RetryClass::Fatal => self.are_secret = true,
+            Err(error) => return Err(error.into()),
+        }
+        Ok(())
+    }
+}
+
+/// Visits everything below a directory, with its path from there and the name of its owner, until
+/// `visit` returns `false`.
 pub async fn inventory(
     cluster: &Cluster,
     top: InodeId,
-    mut visit: impl FnMut(&[u8], &Attributes) -> bool,
+    mut visit: impl FnMut(&[u8], &Attributes, Option<&PrincipalName>) -> bool,
 ) -> Result<()> {
-    let mut left = vec![(top, Path::default())];
+    let (mut left, mut owners) = (vec![(top, Path::default())], Owners::default());
     while let Some((directory, path)) = left.pop() {
         let mut entries = Entries::of(Some(directory));
         while entries.peek(cluster).await?.is_some() {
-            for DirectoryEntry { name, attributes, .. } in std::mem::take(&mut entries.read) {
-                let path = path.join(&name);
-                if !visit(&path.bytes(), &attributes) {
+            let read = Vec::from(std::mem::take(&mut entries.read));
+            owners.learn(&cluster.admin, &read).await?;
+            for DirectoryEntry { name, attributes, .. } in read {
+                let (path, owner) = (path.join(&name), owners.names.get(&attributes.uid));
+                if !visit(&path.bytes(), &attributes, owner.and_then(Option::as_ref)) {
                     return Ok(());
                 }
                 left.extend((attributes.kind == FileKind::Directory).then_some((attributes.inode, path)));

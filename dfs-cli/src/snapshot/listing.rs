@@ -1,12 +1,12 @@
 //! Prints snapshots, their differences, and their files.
 
-use std::collections::BTreeMap;
 use std::io::{BufWriter, Write as _};
 
 use dfs_admin::Use;
 use dfs_admin::snapshot::listing::{ChangeView, SnapshotList, kind_name, text};
 use dfs_admin::snapshot::located::VolumePath;
 use dfs_command::{Code, Failure, Outcome, output};
+use dfs_common::PrincipalName;
 use dfs_common::wire::namespace::{Attributes, FileKind};
 use serde::Serialize;
 
@@ -63,14 +63,10 @@ pub(crate) fn inventory(InventoryArgs { named, cluster }: &InventoryArgs) -> Out
                 .pop()
                 .ok_or_else(|| Failure::new("the volume has no snapshot; make one: dfs snapshot create PATH"))?,
         };
-        // Only administrators may ask.
-        let principals = at.cluster.client.principals().await;
-        let users = principals.iter().flat_map(|it| &it.all).map(|it| &it.user);
-        let users: BTreeMap<u32, &str> = users.map(|it| (it.uid, it.name.as_str())).collect();
         let taken_at = output::utc(snapshot.created_at);
         let mut out = BufWriter::new(std::io::stdout().lock());
         let mut written = Ok(());
-        let print = |path: &[u8], it: &Attributes| {
+        let print = |path: &[u8], it: &Attributes, owner: Option<&PrincipalName>| {
             let line = Line {
                 snapshot: snapshot.name.as_str(),
                 taken_at: &taken_at,
@@ -84,7 +80,7 @@ pub(crate) fn inventory(InventoryArgs { named, cluster }: &InventoryArgs) -> Out
                 },
                 uid: it.uid,
                 gid: it.gid,
-                user: users.get(&it.uid).copied(),
+                user: owner.map(PrincipalName::as_str),
                 mode: format!("{:04o}", it.mode),
                 links: it.nlink,
                 atime: output::utc(it.atime),

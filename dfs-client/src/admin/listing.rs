@@ -83,6 +83,10 @@ impl AdminClient {
                 .chunks(PAGE_MAX)
                 .map(|it| PrincipalSet::WithUids(it.to_vec()))
                 .collect(),
+            PrincipalSet::WithNames(names) if names.len() > PAGE_MAX => Vec::from_iter(names)
+                .chunks(PAGE_MAX)
+                .map(|it| PrincipalSet::WithNames(it.iter().copied().cloned().collect()))
+                .collect(),
             _ => vec![set],
         };
         let (mut all, mut roster) = (Vec::new(), Roster::default());

@@ -1,6 +1,8 @@
 //! Pages of the tables that have no bound: principals, tokens, S3 keys and volumes. From protocol
 //! 37 on. Until then these tables are small, and are asked for whole.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::gateway::Identity;
@@ -9,7 +11,7 @@ use crate::{
     VolumeInfo,
 };
 
-/// The most entries in a page, and the most numbers in a [`PrincipalSet`].
+/// The most entries in a page, and the most numbers or names in a [`PrincipalSet`].
 pub const PAGE_MAX: usize = 1_000;
 
 /// Asks for one page of a set. `C` is the id by which the set is ordered.
@@ -60,6 +62,7 @@ pub enum PrincipalSet {
     Named(PrincipalName),
     Numbered(Vec<UserId>),
     WithUids(Vec<u32>),
+    WithNames(BTreeSet<PrincipalName>),
 
     // These do not.
     People,
@@ -75,6 +78,7 @@ impl PrincipalSet {
         match self {
             Self::All => true,
             Self::Named(name) => it.user.name == *name,
+            Self::WithNames(names) => names.contains(&it.user.name),
             Self::Numbered(ids) => ids.contains(&it.id),
             Self::WithUids(uids) => uids.contains(&it.user.uid),
             _ if it.standing == Standing::Removed => false,

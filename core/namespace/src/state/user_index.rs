@@ -109,6 +109,10 @@ pub(super) fn candidates<R: Rows + ?Sized>(
     };
     let ids = match set {
         PrincipalSet::Named(name) => Some(find_user(rows, hasher, name)?.into_iter().collect()),
+        PrincipalSet::WithNames(names) => {
+            let found = names.iter().take(PAGE_MAX).map(|name| find_user(rows, hasher, name));
+            Some(found.filter_map(Result::transpose).collect::<Result<_, _>>()?)
+        }
         PrincipalSet::Numbered(ids) => Some(ids.iter().take(PAGE_MAX).copied().collect()),
         PrincipalSet::All | PrincipalSet::People => None,
         _ if !has_indexes(rows)? => None,

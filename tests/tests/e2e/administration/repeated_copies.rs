@@ -21,6 +21,11 @@ fn a_copy_in_another_cluster_is_not_opened_to_its_users() {
 }
 
 #[test]
+fn many_users_are_restored_in_batches() {
+    with_standby("repeated-copies/many-users");
+}
+
+#[test]
 fn nobody_gets_the_name_or_the_number_of_one_who_was_removed_before_the_backup() {
     with_standby("repeated-copies/removed");
 }

@@ -101,6 +101,7 @@ proptest! {
             PrincipalSet::Named(named("u3")),
             PrincipalSet::Numbered(all.iter().step_by(2).map(|it| it.id).collect()),
             PrincipalSet::WithUids(vec![5_003, 5_001, 5_007]),
+            PrincipalSet::WithNames(["u1", "u4", "nobody"].map(named).into()),
             PrincipalSet::WithRole(named("red")),
             PrincipalSet::WithRole(named("blue")),
             PrincipalSet::InGroup(50),

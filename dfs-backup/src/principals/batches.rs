@@ -1,0 +1,76 @@
+//! Reads the principals of a backup, and their counterparts in a cluster, a few at a time.
+
+use std::collections::HashSet;
+
+use dfs_client::AdminClient;
+use dfs_common::wire::listing::PrincipalSet;
+use dfs_common::{Principal, Principals, Roster};
+
+use crate::error::Result;
+use crate::format::Manifest;
+use crate::repository::Repository;
+
+/// So many fit into one import, and a server finds them in one step.
+const BATCH_PRINCIPALS: usize = 250;
+
+pub(super) type Backup<'a> = (&'a Repository, &'a Manifest);
+
+pub(super) async fn roster((repository, manifest): Backup<'_>) -> Result<Roster> {
+    Ok(repository.value::<Principals>(manifest.principals).await?.roster)
+}
+
+/// The same backup always has the same batches.
+pub(super) struct Batches<'a> {
+    backup: Backup<'a>,
+    next_list: usize,
+    left: std::vec::IntoIter<Principal>,
+}
+
+impl<'a> Batches<'a> {
+    pub(super) fn of(backup: Backup<'a>) -> Self {
+        Self {
+            backup,
+            next_list: 0,
+            left: Vec::new().into_iter(),
+        }
+    }
+
+    pub(super) async fn next(&mut self) -> Result<Option<Vec<Principal>>> {
+        let (repository, manifest) = self.backup;
+        while self.left.as_slice().is_empty() {
+            let list = match manifest.earlier_principals.get(self.next_list) {
+                Some(&blob) => repository.value(blob).await?,
+                None if self.next_list > manifest.earlier_principals.len() => return Ok(None),
+                None => repository.value::<Principals>(manifest.principals).await?.all,
+            };
+            self.next_list += 1;
+            self.left = Vec::into_iter(list);
+        }
+        Ok(Some(self.left.by_ref().take(BATCH_PRINCIPALS).collect()))
+    }
+}
+
+/// The cluster's principals with the uids of these.
+pub(super) async fn with_uids(admin: &AdminClient, batch: &[Principal]) -> Result<Vec<Principal>> {
+    let uids = batch.iter().map(|it| it.user.uid).collect();
+    Ok(admin.principals_in(PrincipalSet::WithUids(uids)).await?.all)
+}
+
+/// The cluster's principals with the names of these.
+pub(super) async fn with_names<'a>(
+    admin: &AdminClient,
+    batch: impl IntoIterator<Item = &'a Principal>,
+) -> Result<Vec<Principal>> {
+    let names = batch.into_iter().map(|it| it.user.name.clone()).collect();
+    Ok(admin.principals_in(PrincipalSet::WithNames(names)).await?.all)
+}
+
+/// The backup's principals with the names of these.
+pub(super) async fn namesakes(backup: Backup<'_>, of: &[Principal]) -> Result<Vec<Principal>> {
+    let names: HashSet<_> = of.iter().map(|it| &it.user.name).collect();
+    let (mut batches, mut found) = (Batches::of(backup), Vec::new());
+    while let Some(batch) = batches.next().await? {
+        found.extend(batch.into_iter().filter(|it| names.contains(&it.user.name)));
+    }
+    Ok(found)
+}
