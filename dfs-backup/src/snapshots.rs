@@ -7,7 +7,7 @@ use dfs_client::AdminClient;
 use dfs_common::wire::listing::PrincipalSet;
 use dfs_common::wire::namespace::{Attributes, DirectoryEntry, ENTRIES_MAX, FileKind, NamespaceAnswer, NamespaceRead};
 use dfs_common::wire::snapshots::{NewSnapshots, Unpaused};
-use dfs_common::{ErrorCode, InodeId, PrincipalName, RetryClass, Snapshot};
+use dfs_common::{ErrorCode, InodeId, PrincipalName, Snapshot};
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::Cluster;
@@ -111,7 +111,7 @@ impl Owners {
             Ok(found) => self
                 .names
                 .extend(found.all.into_iter().map(|it| (it.user.uid, Some(it.user.name)))),
-            Err(error) if error.retry_class() == RetryClass::Fatal => self.are_secret = true,
+            Err(error) if error.code == ErrorCode::Unauthorized => self.are_secret = true,
             Err(error) => return Err(error.into()),
         }
         Ok(())

@@ -1,6 +1,6 @@
 //! Reads the principals of a backup, and their counterparts in a cluster, a few at a time.
 
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 
 use dfs_client::AdminClient;
 use dfs_common::wire::listing::PrincipalSet;
@@ -11,7 +11,7 @@ use crate::format::Manifest;
 use crate::repository::Repository;
 
 /// So many fit into one import, and a server finds them in one step.
-const BATCH_PRINCIPALS: usize = 250;
+pub(super) const BATCH_PRINCIPALS: usize = 250;
 
 pub(super) type Backup<'a> = (&'a Repository, &'a Manifest);
 
@@ -50,10 +50,10 @@ impl<'a> Batches<'a> {
     }
 }
 
-/// The cluster's principals with the uids of these.
-pub(super) async fn with_uids(admin: &AdminClient, batch: &[Principal]) -> Result<Vec<Principal>> {
-    let uids = batch.iter().map(|it| it.user.uid).collect();
-    Ok(admin.principals_in(PrincipalSet::WithUids(uids)).await?.all)
+/// The cluster's principals with these uids.
+pub(super) async fn with_uids(admin: &AdminClient, uids: &BTreeSet<u32>) -> Result<Vec<Principal>> {
+    let set = PrincipalSet::WithUids(uids.iter().copied().collect());
+    Ok(admin.principals_in(set).await?.all)
 }
 
 /// The cluster's principals with the names of these.
@@ -65,12 +65,11 @@ pub(super) async fn with_names<'a>(
     Ok(admin.principals_in(PrincipalSet::WithNames(names)).await?.all)
 }
 
-/// The backup's principals with the names of these.
-pub(super) async fn namesakes(backup: Backup<'_>, of: &[Principal]) -> Result<Vec<Principal>> {
-    let names: HashSet<_> = of.iter().map(|it| &it.user.name).collect();
+/// Reads all of the backup's principals, and keeps those that fit.
+pub(super) async fn select(backup: Backup<'_>, fits: impl Fn(&Principal) -> bool) -> Result<Vec<Principal>> {
     let (mut batches, mut found) = (Batches::of(backup), Vec::new());
     while let Some(batch) = batches.next().await? {
-        found.extend(batch.into_iter().filter(|it| names.contains(&it.user.name)));
+        found.extend(batch.into_iter().filter(&fits));
     }
     Ok(found)
 }

@@ -1,12 +1,13 @@
 //! Finds a number that a backup and a cluster give to different names, who would get each other's
 //! files. All clusters number their users alike, so that is common.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
+use dfs_client::AdminClient;
 use dfs_common::{Principal, PrincipalKind, PrincipalName, Principals, Roster, Standing};
 
 use super::Principalship;
-use super::batches::{Backup, namesakes};
+use super::batches::{BATCH_PRINCIPALS, Backup, select, with_uids};
 use crate::error::Result;
 
 /// With so many suspects, the backup is read again to decide about them.
@@ -18,6 +19,8 @@ pub(super) struct ClashSearch<'a> {
     how: Principalship,
     wanted: Principals,
     present: Principals,
+    /// Uids that very many share. Each batch would fetch them all, so they are left to the end.
+    crowded: BTreeSet<u32>,
     found: Option<String>,
 }
 
@@ -33,29 +36,36 @@ impl<'a> ClashSearch<'a> {
             how,
             wanted,
             present,
+            crowded: BTreeSet::new(),
             found: None,
         }
     }
 
-    /// Takes a batch of the backup, and all principals of the cluster that have its uids.
-    pub(super) async fn add(&mut self, batch: &[Principal], present: &[Principal]) -> Result<()> {
-        if self.found.is_some() {
-            return Ok(());
-        }
+    /// Takes a batch of the backup. Returns some or all of the cluster's principals with its uids.
+    pub(super) async fn add(&mut self, admin: &AdminClient, batch: &[Principal]) -> Result<Vec<Principal>> {
+        let uids = batch.iter().map(|it| it.user.uid);
+        let present = with_uids(admin, &uids.filter(|uid| !self.crowded.contains(uid)).collect()).await?;
         let own: HashSet<_> = batch.iter().map(|it| (&it.user.name, it.user.uid)).collect();
-        let others = present.iter().filter(|it| !own.contains(&(&it.user.name, it.user.uid)));
-        let uids: HashSet<_> = others.map(|it| it.user.uid).collect();
-        let is_suspect = |it: &&Principal| uids.contains(&it.user.uid);
+        let mut others: HashMap<u32, usize> = HashMap::new();
+        for it in present.iter().filter(|it| !own.contains(&(&it.user.name, it.user.uid))) {
+            *others.entry(it.user.uid).or_default() += 1;
+        }
+        let crowded = others.extract_if(|_, count| *count > BATCH_PRINCIPALS);
+        self.crowded.extend(crowded.map(|(uid, _)| uid));
+        let is_suspect = |it: &&Principal| self.found.is_none() && others.contains_key(&it.user.uid);
         self.wanted.all.extend(batch.iter().filter(is_suspect).cloned());
         self.present.all.extend(present.iter().filter(is_suspect).cloned());
         if self.present.all.len() >= SUSPECTS_MAX {
             self.decide().await?;
         }
-        Ok(())
+        Ok(present)
     }
 
-    pub(super) async fn finish(mut self) -> Result<Option<String>> {
+    pub(super) async fn finish(mut self, admin: &AdminClient) -> Result<Option<String>> {
         if self.found.is_none() {
+            if !self.crowded.is_empty() {
+                self.present.all.extend(with_uids(admin, &self.crowded).await?);
+            }
             self.decide().await?;
         }
         Ok(self.found)
@@ -63,7 +73,9 @@ impl<'a> ClashSearch<'a> {
 
     async fn decide(&mut self) -> Result<()> {
         if !self.present.all.is_empty() {
-            self.wanted.all.extend(namesakes(self.backup, &self.present.all).await?);
+            let names: HashSet<_> = self.present.all.iter().map(|it| &it.user.name).collect();
+            let matters = |it: &Principal| names.contains(&it.user.name) || self.crowded.contains(&it.user.uid);
+            self.wanted.all.extend(select(self.backup, matters).await?);
         }
         self.found = find_clash(&self.wanted, &self.present, self.how);
         self.wanted.all.clear();

@@ -13,7 +13,7 @@ use dfs_client::AdminClient;
 use dfs_common::wire::import::{IMPORTED_MAX, ImportedUser};
 use dfs_common::{ErrorCode, Principal, PrincipalChange, PrincipalKind, Roster, Standing, User};
 
-use self::batches::{Backup, Batches, with_names, with_uids};
+use self::batches::{Backup, Batches, with_names};
 use self::clashes::ClashSearch;
 use crate::error::{Error, Result};
 use crate::format::Manifest;
@@ -94,7 +94,7 @@ async fn import_first(admin: &AdminClient, changes: &mut VecDeque<PrincipalChang
 struct Comparison {
     wanted: Roster,
     present: Roster,
-    /// For each batch, whether the cluster has all of it as it is.
+    /// For each batch, whether the cluster is known to have all of it as it is.
     is_present: Vec<bool>,
     clash: Option<String>,
 }
@@ -105,8 +105,7 @@ async fn compare(backup: Backup<'_>, admin: &AdminClient, how: Principalship) ->
     let mut search = ClashSearch::new(backup, [&wanted, &present], how);
     let (mut batches, mut is_present) = (Batches::of(backup), Vec::new());
     while let Some(batch) = batches.next().await? {
-        let found = with_uids(admin, &batch).await?;
-        search.add(&batch, &found).await?;
+        let found = search.add(admin, &batch).await?;
         let by_name: HashMap<_, _> = found.iter().map(|it| (&it.user.name, it)).collect();
         is_present.push(batch.iter().all(|it| {
             by_name.get(&it.user.name).is_some_and(|found| {
@@ -115,7 +114,7 @@ async fn compare(backup: Backup<'_>, admin: &AdminClient, how: Principalship) ->
             })
         }));
     }
-    let clash = search.finish().await?;
+    let clash = search.finish(admin).await?;
     Ok(Comparison {
         wanted,
         present,

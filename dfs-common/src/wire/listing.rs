@@ -62,7 +62,6 @@ pub enum PrincipalSet {
     Named(PrincipalName),
     Numbered(Vec<UserId>),
     WithUids(Vec<u32>),
-    WithNames(BTreeSet<PrincipalName>),
 
     // These do not.
     People,
@@ -70,6 +69,9 @@ pub enum PrincipalSet {
     Hosts,
     WithRole(PrincipalName),
     InGroup(u32),
+
+    /// This includes removed principals.
+    WithNames(BTreeSet<PrincipalName>),
 }
 
 impl PrincipalSet {

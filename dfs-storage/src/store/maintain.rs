@@ -104,7 +104,6 @@ impl Log {
     /// Does one step of maintenance; see [`super::ChunkStore::maintain`].
     pub(super) fn maintain(&self, pace: Pace<'_>) -> Result<MaintainReport, StoreError> {
         let mut quiet = self.maintenance.lock();
-        self.evict_bulk();
         let mut report = MaintainReport::default();
         let (due, appended, slots) = {
             let mut state = self.lock();

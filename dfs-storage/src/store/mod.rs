@@ -489,6 +489,7 @@ impl ChunkStore {
     /// part of the work `pace` receives the time that it took and returns how long to pause; `None`
     /// ends the step. While space is short there are no pauses.
     pub fn maintain(&self, pace: &dyn Fn(Duration) -> Option<Duration>) -> Result<MaintainReport, StoreError> {
+        self.log.evict_bulk();
         self.log.maintain(pace)
     }
 

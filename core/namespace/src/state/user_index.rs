@@ -117,7 +117,8 @@ pub(super) fn candidates<R: Rows + ?Sized>(
         PrincipalSet::All | PrincipalSet::People => None,
         _ if !has_indexes(rows)? => None,
         PrincipalSet::WithUids(uids) => {
-            let prefixes = uids.iter().take(PAGE_MAX).map(|&uid| of_usage(uid, Usage::Uid));
+            let uids: BTreeSet<_> = uids.iter().take(PAGE_MAX).collect();
+            let prefixes = uids.into_iter().map(|&uid| of_usage(uid, Usage::Uid));
             Some(under(&prefixes.collect::<Vec<_>>())?)
         }
         PrincipalSet::Services => Some(under(&[SERVICES.to_vec()])?),
