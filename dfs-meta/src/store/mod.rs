@@ -16,7 +16,6 @@ mod read_cache;
 mod sealed;
 #[cfg(test)]
 mod sealed_tests;
-mod searches;
 mod spill;
 #[cfg(test)]
 mod state_tests;

@@ -22,7 +22,6 @@ use parking_lot::{Condvar, Mutex, RwLock};
 use super::block::BLOCK_BYTES;
 use super::pending::{PACED_ABOVE, Pending};
 use super::read_cache::{Generation, ReadCache};
-use super::searches::Searches;
 use super::spill::WithinRoom;
 use super::thread::{Builder, JoinHandle};
 use dfs_consensus::room::Room;
@@ -66,7 +65,6 @@ pub struct WriteBack<S: Store> {
 struct Shared<S> {
     below: S,
     read: ReadCache,
-    searches: Searches,
     /// Free space on the disk of the store below, which cannot continue after a failed write.
     room: Arc<Room>,
     /// Readers hold the lock only for a lookup.
@@ -105,7 +103,6 @@ impl<S: Store> WriteBack<S> {
         let shared = Arc::new(Shared {
             below,
             read: ReadCache::new(),
-            searches: Searches::default(),
             room,
             pending: RwLock::new(pending),
             work: Mutex::default(),
@@ -281,7 +278,7 @@ impl<S: Store> Shared<S> {
     fn first_below(&self, from: &[u8], to: &[u8], generation: Generation) -> Result<Option<Row>, StoreError> {
         let next_tag = [from.first().map_or(0, |tag| tag.saturating_add(1))];
         let end = to.max(&next_tag);
-        let first = self.searches.run_timed(|| self.below.scan(from, end, 1))?.pop();
+        let first = self.below.scan(from, end, 1)?.pop();
         self.read
             .keep_gap(Key::range(from, first.as_ref().map_or(end, |row| &row.0)), generation);
         Ok(first.filter(|row| row.0[..] < *to))
@@ -290,11 +287,11 @@ impl<S: Store> Shared<S> {
     fn scan_below(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Row>, StoreError> {
         let first = match self.read.gap_end(&Key::new(from)) {
             Ok(end) if *to <= *end => return Ok(Vec::new()),
-            Ok(end) => return self.searches.run(|| self.below.scan(&end, to, limit)),
+            Ok(end) => return self.below.scan(&end, to, limit),
             Err(generation) => self.first_below(from, to, generation)?,
         };
         match first {
-            Some((key, _)) if limit > 1 => self.searches.run(|| self.below.scan(&key, to, limit)),
+            Some((key, _)) if limit > 1 => self.below.scan(&key, to, limit),
             first => Ok(Vec::from_iter(first)),
         }
     }

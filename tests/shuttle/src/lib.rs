@@ -22,8 +22,6 @@ mod pending;
 #[path = "../../../dfs-meta/src/store/read_cache.rs"]
 mod read_cache;
 pub mod room;
-#[path = "../../../dfs-meta/src/store/searches.rs"]
-mod searches;
 #[path = "../../../dfs-storage/src/store/mod.rs"]
 pub mod store;
 #[path = "../../../dfs-meta/src/store/write_back.rs"]

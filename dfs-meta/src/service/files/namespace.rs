@@ -313,7 +313,8 @@ pub(super) async fn read_marked(
         shared.consensus.read_barrier().await?;
         let since = shared.reading()?;
         let usage = *shared.usage.borrow();
-        // A point read costs less than a change of threads. The store notices a slow disk itself.
+        // sled's cache answers point reads in microseconds, which costs less than a change of
+        // threads.
         let answers = if is_long {
             let reads = Arc::clone(reads);
             shared
