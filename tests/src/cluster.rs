@@ -44,6 +44,15 @@ impl DevCluster {
         cluster
     }
 
+    /// The same in a data directory that outlasts it, and may have a cluster already.
+    #[must_use]
+    pub fn up_in(data: PathBuf, arguments: &[&str]) -> Self {
+        let mut cluster = Self::on_disk();
+        cluster.data = data;
+        let _ = cluster.start_all_with(arguments).expect_ok("dfs dev up");
+        cluster
+    }
+
     /// First calls `prepare` with the path of the data directory, which does not exist yet.
     #[must_use]
     pub fn up_on(prepare: impl FnOnce(&Path)) -> Self {

@@ -5,13 +5,14 @@
 //! finds its user in a cache. Latency runs from the moment a request was due. The load runs first
 //! on a new gateway, which has to fetch the keys of each volume, and again when it has them all.
 //!
-//! `cargo xtask long users [--users N] [--meta 1]`, as root, on an idle machine.
+//! `cargo xtask long users [--users N] [--meta 1] [--keep DIR]`, as root, on an idle machine.
 #![expect(clippy::print_stdout, reason = "a tool that measures")]
 
 mod s3;
 
 use std::collections::BTreeSet;
 use std::io::{BufWriter, Write};
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,6 +62,9 @@ struct Options {
     rate: Vec<u32>,
     #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u32).range(1..=600))]
     seconds: u32,
+    /// Keeps the cluster in this directory, so that the next run finds its users and keys.
+    #[arg(long)]
+    keep: Option<PathBuf>,
 }
 
 struct Run {
@@ -243,15 +247,46 @@ impl Run {
         }
     }
 
-    async fn measure(&self, options: &Options) -> Result<bool> {
+    async fn add_users_and_keys(&self) -> Result<Vec<Key>> {
         let began = Instant::now();
         self.import()?;
         self.report(&format!("{} users", self.users), began)?;
         let began = Instant::now();
         let keys = each(self.users / 10, async |number| self.add_key(number).await).await?;
         self.report(&format!("{} keys", keys.len()), began)?;
+        Ok(keys)
+    }
+
+    /// The keys that an earlier run has left in this file, or else new ones.
+    async fn kept_keys(&self, file: &Path) -> Result<Vec<Key>> {
+        if !file.exists() {
+            std::fs::write(file, serde_json::to_vec(&self.add_users_and_keys().await?)?)?;
+        }
+        let keys: Vec<Key> = serde_json::from_slice(&std::fs::read(file)?)?;
+        ensure!(
+            keys.len() == self.users as usize / 10,
+            "the kept cluster has another size"
+        );
+        // An earlier run may have disabled it.
+        let _ = self.cluster.admin(&["user", "enable", "user0"]);
+        Ok(keys)
+    }
+
+    async fn measure(&self, options: &Options) -> Result<bool> {
+        let keys = match &options.keep {
+            Some(directory) => self.kept_keys(&directory.join("keys.json")).await?,
+            None => self.add_users_and_keys().await?,
+        };
         let began = Instant::now();
-        each(self.volumes, async |number| self.add_volume(number).await).await?;
+        // A kept run that was interrupted has left its volumes.
+        if self
+            .dfs
+            .metadata(format!("volume-{}/file", self.volumes - 1))
+            .await
+            .is_err()
+        {
+            each(self.volumes, async |number| self.add_volume(number).await).await?;
+        }
         self.dfs.sync().await?;
         self.report(&format!("{} volumes", self.volumes), began)?;
         print!("a new gateway: ");
@@ -273,7 +308,11 @@ impl Run {
 }
 
 async fn run(options: &Options) -> Result<bool> {
-    let cluster = DevCluster::up_on_disk_with(&["--gateway", "--meta", &options.meta.to_string()]);
+    let arguments = ["--gateway", "--meta", &options.meta.to_string()];
+    let cluster = match &options.keep {
+        Some(directory) => DevCluster::up_in(std::path::absolute(directory.join("data"))?, &arguments),
+        None => DevCluster::up_on_disk_with(&arguments),
+    };
     let gateway = Process::list(&cluster)?.into_iter().find(|it| it.role == "gateway");
     let config = dfs_client::config_file::read(&cluster.config())?;
     let credentials = Credentials::load(&cluster.data.join("admin"))?;
