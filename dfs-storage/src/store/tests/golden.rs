@@ -222,8 +222,8 @@ fn shard_and_patch() {
 /// The library takes another path for each range of lengths and each alignment.
 #[test]
 fn the_checksum_of_a_block_is_a_crc32c_at_every_length() {
-    let (seal, bytes) = ([1; 28], Vec::from_iter((0..4_200_u32).map(|at| (at * at / 7) as u8)));
-    let sum = |data: &[u8]| block_checksum(chunk(4), version(60), BlockIndex(6), &seal, data);
+    let bytes: Vec<u8> = (0..4_200_u32).map(|at| (at * at / 7) as u8).collect();
+    let sum = |data: &[u8]| block_checksum(chunk(4), version(60), BlockIndex(6), &[1; 28], data);
     for length in 1..=4_096 {
         let data = &bytes[length % 67..][..length];
         assert_eq!(sum(data), crc32c::crc32c_append(sum(&[]), data), "{length}");
