@@ -63,7 +63,7 @@ async fn dispatch(admin: &Admin, verb: &BackupVerb) -> Outcome {
         BackupVerb::List(it) => upkeep::list(admin.backup_list(&opening::request(&it.repository)?).await?, it.output),
         BackupVerb::Check(it) => upkeep::check(admin, it).await,
         BackupVerb::Prune(it) => upkeep::prune(admin, it).await,
-        BackupVerb::Restore(arguments) if arguments.follow => standby::follow(admin, arguments).await,
+        BackupVerb::Restore(arguments) if arguments.follow => Box::pin(standby::follow(admin, arguments)).await,
         BackupVerb::Restore(arguments) => restore::run(admin, arguments).await,
         BackupVerb::Promote { force: true, cluster } => standby::promote(Promotion::Forced, cluster).await,
         BackupVerb::Promote { force: false, cluster } => standby::promote(Promotion::IfRestored, cluster).await,

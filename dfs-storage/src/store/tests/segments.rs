@@ -81,7 +81,8 @@ fn the_last_page_of_a_large_record_is_written_whole() {
     write(&store, &mut model, 0, 64);
     let bytes = segment.read_vec(0, unused.end).unwrap();
     let written = bytes.iter().rposition(|&byte| byte != 0xff).unwrap() + 1;
-    assert_eq!(written, 65 * 4096);
+    // The segment's header has a page. The record's header, sums and seals begin another.
+    assert_eq!(written, (1 + 64 + 1) * 4096);
     assert_eq!(contents(&store), model);
 }
 
