@@ -492,12 +492,10 @@ fn structures_of_a_stopped_metadata_server() {
     for (kind, below, name, places) in kinds {
         if kind == "sled" {
             // A database that was not opened since it was written loses its damaged end, like after
-            // a crash, and the log replaces that: there is nothing to report.
-            for server in ["meta-1", "meta-2", "meta-3"] {
-                cluster.kill(server);
-                cluster.start(server);
-                wait_well(&cluster, Instant::now());
-            }
+            // a crash, and the log replaces that: there is nothing to report. A server that has
+            // just been rebuilt may have all its rows in memory, and only a clean stop writes them.
+            let _ = cluster.down().expect_ok("dev down");
+            let _ = cluster.start_all().expect_ok("dev up");
         }
         // Both the leader and a follower.
         let leader = cluster.leader();
@@ -518,8 +516,10 @@ fn structures_of_a_stopped_metadata_server() {
             fs::remove_file(cluster.mount.join("again")).unwrap();
             if kind != "vote" {
                 let found = errors(&cluster);
+                // A damaged snapshot stays in the list.
+                let is_it = |error: &Value| kind != "sled" || error["what"].to_string().contains("applied state");
                 assert!(
-                    found.iter().any(|error| error["node"] == server),
+                    found.iter().any(|error| error["node"] == server && is_it(error)),
                     "{kind} of {server}: {found:?}"
                 );
             }
