@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use dfs_common::wire::gateway::{GatewayAnswer, GatewayRequest};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::{Attributes, NamespaceAnswer};
 use dfs_common::wire::visit::{Purpose, VisitRequest};
-use dfs_common::{InodeId, Result, TokenId, UserId};
+use dfs_common::{InodeId, Result, RetryClass, TokenId, UserId};
 use tokio::time::Instant;
 
 use crate::client::Client;
@@ -46,6 +47,26 @@ impl Client {
         match mount.session.visit(token, request, mount.deadline()).await?.pop() {
             Some(Ok(NamespaceAnswer::Attributes(attributes))) => Ok(attributes),
             _ => Err(mismatch()),
+        }
+    }
+
+    /// The content of a small file on a chain, which [`Self::lookup_path_inline`] has just found
+    /// and allowed. `host` fetches the blocks. The keys are this session's, which needs them for
+    /// writes in any case. `None`: an open has to read the file, or to say why it cannot.
+    pub async fn read_unopened(&self, found: &Attributes, host: &Self) -> Result<Option<Bytes>> {
+        let (own, host) = (self.mount(), host.mount());
+        // Only open files are read through the disk cache.
+        let is_direct = found.rights.is_some_and(|may| may.read) && host.cache.get().is_none();
+        let (Some(small), Some(file)) = (host.small_file(found).filter(|_| is_direct), &found.file) else {
+            return Ok(None);
+        };
+        let read = async {
+            let cipher = own.session.cipher(found, file, own.deadline()).await?;
+            host.read_small(small, &cipher).await
+        };
+        match read.await {
+            Err(error) if error.retry_class() == RetryClass::Fatal => Ok(None),
+            content => content,
         }
     }
 

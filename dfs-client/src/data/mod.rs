@@ -20,6 +20,7 @@ pub(crate) mod rewrite;
 mod room;
 mod runs;
 pub(crate) mod share;
+mod small;
 mod sync_all;
 pub(crate) mod truncate;
 pub(crate) mod waiting;

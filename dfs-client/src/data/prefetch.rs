@@ -7,35 +7,20 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dfs_common::units::BLOCK_SIZE_BYTES;
 use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceRead};
-use dfs_common::wire::storage::BlockRun;
-use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkIndex, DataId, ErrorCode, InodeId, Level, Result};
+use dfs_common::{ErrorCode, InodeId, Level};
 use dfs_crypto::block::BlockCipher;
 use dfs_file::window::SEGMENT_SIZE_BYTES;
 use tokio::time::Instant;
 
+use super::small::SmallFile;
 use crate::mount::Mount;
 use crate::mount::cached::Calm;
 use crate::mount::read_ahead::fetched;
-use crate::mount::state::{FileState, Reading};
-
-/// The longest file that is fetched before it is opened.
-const SMALL_FILE_BYTES: u64 = 256 << 10;
+use crate::mount::state::FileState;
 
 /// A longer read gains little from fetching its whole segment.
 const SMALL_READ_BYTES: u64 = 64 << 10;
-
-/// A small file that this mount can read without asking the metadata group.
-struct SmallFile {
-    inode: InodeId,
-    data: DataId,
-    chain: ChainId,
-    length_bytes: u64,
-    level: Level,
-    cipher: Arc<BlockCipher>,
-    calm: Calm,
-}
 
 impl Mount {
     /// Returns these bytes if they were fetched ahead. Starts the fetches that this read suggests.
@@ -83,71 +68,29 @@ impl Mount {
     fn fetch_following(self: &Arc<Self>, inode: InodeId) {
         let following = self.session.prefetcher.lock().read_after(inode);
         let known = |inode| match self.session.known(&NamespaceRead::GetAttributes { inode })? {
-            Ok(NamespaceAnswer::Attributes(attributes)) => self.small_file(&attributes),
+            Ok(NamespaceAnswer::Attributes(attributes)) => self.fetchable(&attributes),
             _ => None,
         };
-        let files: Vec<SmallFile> = following.into_iter().filter_map(known).collect();
+        let files: Vec<_> = following.into_iter().filter_map(known).collect();
 
-        for file in files {
+        for (file, cipher, calm) in files {
             let mount = Arc::clone(self);
-            self.prefetched
-                .add(((file.inode, 0), file.calm), file.length_bytes, async move {
-                    mount.fetch_small(&file).await
-                });
+            let fetch = async move { Ok(mount.read_small(file, &cipher).await?.ok_or(ErrorCode::NotSupported)?) };
+            self.prefetched.add(((file.inode, 0), calm), file.length_bytes, fetch);
         }
     }
 
-    /// `None`: the file is not to be fetched ahead.
-    fn small_file(&self, attributes: &Attributes) -> Option<SmallFile> {
-        let (inode, file, length_bytes) = (attributes.inode, attributes.file.as_ref()?, attributes.length_bytes);
-        let level = self.bounds.read_level.unwrap_or(attributes.policy.read);
-        file.layout.check().ok()?;
-        let is_small = !file.placement.is_in_metadata()
-            && length_bytes > 0
-            && length_bytes <= SMALL_FILE_BYTES
-            && file.layout.chunk_of(length_bytes - 1).0 == 0;
+    /// `None`: the file is not to be fetched ahead, or not without asking the metadata group.
+    fn fetchable(&self, attributes: &Attributes) -> Option<(SmallFile, Arc<BlockCipher>, Calm)> {
+        let file = self.small_file(attributes).filter(|it| it.level != Level::One)?;
         // A refusal or an open would enter the audit trail, although the user has tried nothing.
         let may_read =
             attributes.rights.is_none_or(|rights| rights.read) && !self.session.records_opens(attributes.volume);
-        let calm = self
-            .calm_of(attributes)
-            .filter(|_| is_small && may_read && level != Level::One)?;
-        if self.prefetched.has((inode, 0), calm) {
+        let calm = self.calm_of(attributes).filter(|_| may_read)?;
+        if self.prefetched.has((file.inode, 0), calm) {
             return None;
         }
-        let routing = self.chunks.routing().current();
-        Some(SmallFile {
-            inode,
-            data: file.data,
-            chain: file
-                .layout
-                .chain_of(routing.tables.get(&file.layout.table)?, ChunkIndex(0))?,
-            length_bytes,
-            level,
-            cipher: self.session.keys.known_cipher(attributes, file).ok()??,
-            calm,
-        })
-    }
-
-    async fn fetch_small(&self, file: &SmallFile) -> Result<Bytes> {
-        let reading = Reading {
-            inode: file.inode,
-            snapshot: file.inode.snapshot(),
-            cipher: &file.cipher,
-            level: file.level,
-            session: self.session.id(),
-        };
-        let length = file.length_bytes as usize;
-        let chunk = ChunkId::new(file.data, ChunkIndex(0));
-        let blocks = length.div_ceil(BLOCK_SIZE_BYTES) as u32;
-        let (runs, mut plain) = self
-            .open_blocks(reading, file.chain, chunk, (BlockIndex(0), blocks), self.deadline())
-            .await?;
-        // Only an open file knows what its holes stand for.
-        if runs.iter().map(BlockRun::data_size_bytes).sum::<usize>() < length {
-            return Err(ErrorCode::NotSupported.into());
-        }
-        plain.truncate(length);
-        Ok(plain.into())
+        let cipher = self.session.keys.known_cipher(attributes, attributes.file.as_ref()?);
+        Some((file, cipher.ok()??, calm))
     }
 }

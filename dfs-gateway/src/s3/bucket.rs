@@ -447,7 +447,7 @@ impl Bucket {
                 return Ok((self.describe(found).await?, None));
             }
             let source = if is_checked && block.is_none() && found.rights.is_some() {
-                Box::pin(Source::allowed(&self.visitor, found.inode)).await
+                Box::pin(Source::allowed(&self.visitor, &found)).await
             } else {
                 Source::of_lookup(&self.visitor, &found, block).await
             };

@@ -40,7 +40,7 @@ fn reading() -> OpenMode {
 
 enum Backing {
     Handle(FileHandleId),
-    /// The whole content of an inline file.
+    /// The whole content of a small file.
     Memory(Bytes),
 }
 
@@ -67,14 +67,23 @@ impl Source {
     pub(super) async fn open(visitor: &Arc<Visitor>, inode: InodeId) -> Result<Self> {
         if visitor.is_sharing {
             visitor.client.check_open(inode, Purpose::Read).await?;
-            return Self::allowed(visitor, inode).await;
+            return Self::of_host(visitor, inode).await;
         }
         let (attributes, handle, _) = visitor.client.open(inode, reading()).await?;
         Self::audited(visitor, attributes, Backing::Handle(handle)).await
     }
 
-    /// For a caller of the shared session, whose open the group has just allowed and recorded.
-    pub(super) async fn allowed(visitor: &Arc<Visitor>, inode: InodeId) -> Result<Self> {
+    /// For a caller of the shared session, whose lookup the group has just recorded as an open.
+    pub(super) async fn allowed(visitor: &Arc<Visitor>, found: &Attributes) -> Result<Self> {
+        if found.length_bytes <= SMALL_BYTES as u64
+            && let Some(content) = visitor.client.read_unopened(found, &visitor.host).await?
+        {
+            return Ok(Self::new(visitor, found.clone(), Backing::Memory(content)));
+        }
+        Self::of_host(visitor, found.inode).await
+    }
+
+    async fn of_host(visitor: &Arc<Visitor>, inode: InodeId) -> Result<Self> {
         let (attributes, handle, _) = visitor.reader().open(inode, reading()).await?;
         Ok(Self::new(visitor, attributes, Backing::Handle(handle)))
     }

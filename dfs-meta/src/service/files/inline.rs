@@ -108,7 +108,12 @@ pub(super) async fn lookup(
     {
         let (inode, block) = (found.inode, unopened_block(shared, found));
         let wanted = [NamespaceRead::GetXattr { inode, name: xattr }];
-        if let Ok(values) = shared.state.read_for(sender, &wanted, StatFs::default()) {
+        let values = if found.has_xattrs {
+            shared.state.read_for(sender, &wanted, StatFs::default())
+        } else {
+            Ok(vec![Err(ErrorCode::NoAttribute.into())])
+        };
+        if let Ok(values) = values {
             shared.denials.reads(session, &wanted, &values);
             answers.extend(values);
             answers.extend(block.map(|it| Ok(NamespaceAnswer::Xattr(it.0))));

@@ -48,9 +48,20 @@ same(each(lambda name: call(tokens[name], "PUT", neighbour(name), b"x")[0]), {40
 same(each(lambda name: open(f"{M}/open/{name}", "rb").read() == content(name)), {True})
 assert len(json.loads(run("dfs", "session", "list", "-o", "json"))) < 10
 
-# From the answer on, each download has one record: of a large file, and of an inline one.
+# A mount's small files are read without an open, unless blocks are missing on their own chain.
+subprocess.run(["bash", "-ec", """head -c 5000 /dev/urandom > whole; head -c 65536 /dev/urandom > largest
+    cp whole cut; truncate -s 10 cut; truncate -s 9000 cut; dd if=whole of=hole bs=5000 seek=3 status=none
+    head -c 2M /dev/urandom > base; cp base clone; truncate -s 9000 clone"""], cwd=f"{M}/open", check=True, umask=0o022)
+with open(f"{M}/open/unflushed", "wb", buffering=0) as file:
+    os.chmod(file.name, 0o644)
+    for number, key in enumerate(["whole", "largest", "cut", "hole", "clone", "unflushed", "unflushed"]):
+        os.pwrite(file.fileno(), bytes([number]) * 5000, 0)
+        same(call(tokens[f"u{100 + number}"], "GET", key), (200, open(f"{M}/open/{key}", "rb").read()))
+
+# From the answer on, each download has one record: of a large file, an inline one, and a mount's.
+open(f"{M}/open/u23", "ab").write(b"more")
 run("dfs", "volume", "set", f"{M}/open", "--record-opens", "true")
-for name in ("u20", "u21"):
+for name in ("u20", "u21", "u23"):
     same([call(tokens[name], method, name)[0] for method in ("GET", "HEAD", "GET")], [200] * 3)
     same(call(tokens[name], "GET", "u22")[0], 403)
     lines = [line.split() for line in run("dfs", "audit", "search", "--user", name).splitlines() if "REFUSED" not in line]
