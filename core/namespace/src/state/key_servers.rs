@@ -12,7 +12,7 @@ use super::machine::State;
 use super::revoked;
 use super::users::raise_epoch;
 use crate::command::Outcome;
-use crate::store::{self, Rows, Store, StoreError, keys};
+use crate::store::{self, Row, Rows, Store, StoreError, keys};
 use crate::volumes::kek_floor;
 
 /// One command forgets them, with an audit record for each.
@@ -23,18 +23,27 @@ pub(super) fn moved<R: Rows + ?Sized>(rows: &R) -> Result<Addresses, StoreError>
 }
 
 pub(super) fn kek_range<R: Rows + ?Sized>(rows: &R, volume: VolumeId) -> Result<KekRange, StoreError> {
-    let floor = kek_floor(rows, volume)?;
-    let highest: Option<KekVersion> = store::get(rows, &keys::kek_highest(volume))?;
+    let highest = store::get(rows, &keys::kek_highest(volume))?;
+    Ok(range_of(kek_floor(rows, volume)?, highest))
+}
+
+fn range_of(floor: KekVersion, highest: Option<KekVersion>) -> KekRange {
     // Up to format 16 only the floor was kept, and the first version above `files.key` had none.
     let least = if floor == KekVersion::FILES_KEY {
         floor.next()
     } else {
         floor
     };
-    Ok(KekRange {
+    KekRange {
         floor,
         highest: highest.unwrap_or(least).max(least),
-    })
+    }
+}
+
+/// Rows that each have a version, by their volumes.
+fn versions(rows: &[Row]) -> Result<BTreeMap<VolumeId, KekVersion>, StoreError> {
+    let decode = |(key, value): &Row| keys::volume_of(key).map(|volume| Ok((volume, store::decode(key, value)?)));
+    rows.iter().filter_map(decode).collect()
 }
 
 impl<S: Store> Applier<'_, S> {
@@ -78,27 +87,24 @@ impl<S: Store> State<S> {
         kek_range(&self.store, volume)
     }
 
-    /// Of the first volumes from `first` on that have had keys.
+    /// Of the first volumes from `first` on that have had keys. Key servers go through all of them
+    /// again and again, so this scans, and leaves the cache of rows alone.
     pub fn kek_ranges(&self, first: VolumeId, limit: usize) -> Result<BTreeMap<VolumeId, KekRange>, StoreError> {
-        let volumes = self.volumes_with(keys::kek_floor, first, limit)?.into_iter();
-        volumes.map(|volume| Ok((volume, self.kek_range(volume)?))).collect()
+        let _cache = self.cache.read();
+        let (from, to) = (keys::kek_floor(first), keys::kek_floor(VolumeId(u32::MAX)));
+        let floors = versions(&self.store.scan(&from, &to, limit.min(VOLUMES_TOGETHER))?)?;
+        let end = floors.last_key_value().map_or(first, |(last, _)| VolumeId(last.0 + 1));
+        let (from, to) = (keys::kek_highest(first), keys::kek_highest(end));
+        let highest = versions(&self.store.scan(&from, &to, usize::MAX)?)?;
+        let range = |(volume, floor)| (volume, range_of(floor, highest.get(&volume).copied()));
+        Ok(floors.into_iter().map(range).collect())
     }
 
     /// Some of the volumes whose keys the key servers may drop.
     pub fn ended_volumes(&self) -> Result<Vec<VolumeId>, StoreError> {
-        self.volumes_with(keys::ended_volume, VolumeId(0), ENDED_TOGETHER)
-    }
-
-    fn volumes_with(
-        &self,
-        key: fn(VolumeId) -> Vec<u8>,
-        first: VolumeId,
-        limit: usize,
-    ) -> Result<Vec<VolumeId>, StoreError> {
         let _cache = self.cache.read();
-        let found = self
-            .store
-            .scan(&key(first), &key(VolumeId(u32::MAX)), limit.min(VOLUMES_TOGETHER))?;
+        let [from, to] = [0, u32::MAX].map(|number| keys::ended_volume(VolumeId(number)));
+        let found = self.store.scan(&from, &to, ENDED_TOGETHER)?;
         Ok(found.iter().filter_map(|(key, _)| keys::volume_of(key)).collect())
     }
 }

@@ -91,3 +91,29 @@ fn a_volume_ends_with_its_last_file_and_then_leaves_no_row() {
     }
     assert_eq!(rows[0], rows[1]);
 }
+
+#[test]
+fn pages_of_ranges_have_what_each_volume_has() {
+    let mut bench = Bench::new();
+    let mut wanted = Vec::new();
+    for (floor, version) in [(1, 1), (2, 5), (0, 0), (3, 0), (0, 4)] {
+        let (volume, _) = add_volume(&mut bench, &format!("{floor}-{version}"));
+        let (floor, version) = (KekVersion(floor), KekVersion(version));
+        if floor.0 > 0 {
+            bench.submit(CommandKind::Keys(KeyCommand::SetFloor { volume, floor }));
+        }
+        if version.0 > 0 {
+            bench.submit(CommandKind::Keys(KeyCommand::Issued { volume, version }));
+        }
+        if floor.max(version).0 > 0 {
+            wanted.push((volume, bench.state.kek_range(volume).unwrap()));
+        }
+    }
+    for (at, &(first, _)) in wanted.iter().enumerate() {
+        for limit in 1..=5 {
+            let page = Vec::from_iter(bench.state.kek_ranges(first, limit).unwrap());
+            assert_eq!(page, wanted[at..wanted.len().min(at + limit)]);
+        }
+    }
+    assert!(bench.state.kek_ranges(VolumeId(999), 5).unwrap().is_empty());
+}
