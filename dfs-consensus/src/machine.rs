@@ -283,15 +283,16 @@ async fn open_snapshot(meta: SnapshotMeta, path: PathBuf) -> Result<Snapshot<Typ
 /// An export that leaves the processor to requests.
 struct Throttled<'a>(&'a dyn StateMachine, &'a Room);
 
-/// After this much rest an export runs at full speed, since it keeps a copy of each row that
-/// changes meanwhile.
+/// An export keeps a copy of each row that changes meanwhile, and the log cannot be purged. So it
+/// runs at full speed once it has rested this long, and the log has grown by this much.
 const EXPORT_REST_MAX: Duration = Duration::from_secs(30);
+const EXPORT_LOG_MAX_BYTES: u64 = 256 << 20;
 
 impl Export for Throttled<'_> {
     fn export(&self, sink: &mut RowSink<'_>) -> Result<Vec<u8>, MachineError> {
-        let mut throttle = dfs_tasks::Throttle::begin();
+        let (mut throttle, logged_before) = (dfs_tasks::Throttle::begin(), self.1.logged_bytes());
         StateMachine::export(self.0, &mut |key, value| {
-            if throttle.rested() < EXPORT_REST_MAX {
+            if throttle.rested() < EXPORT_REST_MAX || self.1.logged_bytes() < logged_before + EXPORT_LOG_MAX_BYTES {
                 throttle.step(|time| {
                     if !self.1.is_closing() && !self.1.report().is_low() {
                         std::thread::sleep(time);
