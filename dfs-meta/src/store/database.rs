@@ -25,8 +25,9 @@ use rustix::fs::{Advice, fadvise};
 use super::checksum::{CHECKSUM_KEY, OpenError, Sum, checked_sum};
 use super::writes::{self, Writes};
 
-/// Memory for sled's page cache.
-const CACHE_BYTES: u64 = 128 << 20;
+/// Memory for sled's page cache. A page that is not there costs a system call for each of its
+/// fragments, on the thread that answers requests.
+const CACHE_BYTES: u64 = 512 << 20;
 
 /// How often sled writes its data out in the background. This is seldom, since sled shares the disk
 /// with the log, and lost rows are replayed from there.
