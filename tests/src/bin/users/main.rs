@@ -37,7 +37,7 @@ use self::s3::{Gateway, Key};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const CONTENT: [u8; 1024] = [7; 1024];
-/// Every hundredth volume also has a file of this size, which is too large to be inline.
+/// Every hundredth volume also has a file of this size, so that its removal frees room.
 const LARGE_BYTES: usize = 256 << 10;
 /// Calls at a time while the cluster is filled or emptied.
 const TOGETHER: usize = 64;
@@ -154,8 +154,16 @@ impl Run {
         each(self.volumes, visit).await.map(drop)
     }
 
-    /// Returns whether every request has succeeded, and the p99.
-    async fn load(&self, keys: &[Key], rate: u32, seconds: u32) -> Result<(bool, Duration)> {
+    /// Returns whether every request has succeeded, and the p99. The load has a single thread,
+    /// since waking others would take processor time from the cluster.
+    fn load(&self, keys: &[Key], rate: u32, seconds: u32) -> Result<(bool, Duration)> {
+        tokio::task::block_in_place(|| {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+            runtime.block_on(self.send_load(keys, rate, seconds))
+        })
+    }
+
+    async fn send_load(&self, keys: &[Key], rate: u32, seconds: u32) -> Result<(bool, Duration)> {
         let (gateway, began) = (Arc::new(Gateway::new(&self.gateway)), Instant::now());
         let (mut calls, mut ended) = (JoinSet::new(), Vec::new());
         for number in 0..rate * seconds {
@@ -290,12 +298,12 @@ impl Run {
         self.dfs.sync().await?;
         self.report(&format!("{} volumes", self.volumes), began)?;
         print!("a new gateway: ");
-        let (mut is_met, _) = self.load(&keys, options.rate[0], options.seconds / 4 + 1).await?;
+        let (mut is_met, _) = self.load(&keys, options.rate[0], options.seconds / 4 + 1)?;
         let began = Instant::now();
         self.visit_volumes(&keys).await?;
         self.report("the gateway has read every volume", began)?;
         for &rate in &options.rate {
-            let (has_succeeded, p99) = self.load(&keys, rate, options.seconds).await?;
+            let (has_succeeded, p99) = self.load(&keys, rate, options.seconds)?;
             is_met &= has_succeeded && p99 < P99_MAX;
         }
         let disabled = self.disable(&keys[0]).await?;
