@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use dfs_common::ErrorCode;
 use hyper::header::{CONTENT_TYPE, ETAG, HeaderName, HeaderValue, LAST_MODIFIED};
 use hyper::{HeaderMap, StatusCode};
 use s3s::dto::{
@@ -10,11 +11,11 @@ use s3s::dto::{
 };
 use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
-use super::bucket::{Bucket, Object};
+use super::bucket::{ATTEMPTS, Bucket, Object};
 use super::checksum::{Checksum, with_checksum};
 use super::customer::OWN;
 use super::encryption::CipherContext;
-use super::error::OrS3;
+use super::error::{OrS3, keeps_changing};
 use super::listing::PAGE_MAX;
 use super::record::time;
 
@@ -200,15 +201,22 @@ fn headers(object: &Object) -> HeaderMap {
 }
 
 pub(super) async fn get(root: &Bucket, request: &S3Request<GetObjectInput>) -> S3Result<S3Response<GetObjectOutput>> {
-    let (bucket, fetched) = root.open_and_fetch(&request.input.bucket, &request.input.key).await?;
-    let (mut object, source) = bucket.source(&request.input.key, fetched).await?;
-    let (keyed, cipher) = CipherContext::read(&bucket, &mut object, &request.headers, OWN).await?;
-    let (mut response, range) = respond!(&request.input, &object, keyed, GetObjectOutput);
-    if let Some(mut source) = source {
-        source.cipher = cipher;
-        response.output.body = Some(source.into_body(range).await.or_s3()?);
+    for _ in 0..ATTEMPTS {
+        let (bucket, fetched) = root.open_and_fetch(&request.input.bucket, &request.input.key).await?;
+        let (mut object, source) = bucket.source(&request.input.key, fetched).await?;
+        let (keyed, cipher) = CipherContext::read(&bucket, &mut object, &request.headers, OWN).await?;
+        let (mut response, range) = respond!(&request.input, &object, keyed, GetObjectOutput);
+        if let Some(mut source) = source {
+            source.cipher = cipher;
+            match source.into_body(range).await {
+                // A mount has truncated the file, and nothing is sent yet.
+                Err(error) if error.code == ErrorCode::ConditionFailed => continue,
+                body => response.output.body = Some(body.or_s3()?),
+            }
+        }
+        return Ok(response);
     }
-    Ok(response)
+    Err(keeps_changing())
 }
 
 pub(super) async fn head(

@@ -153,8 +153,8 @@ impl Source {
         let handle = match &self.backing {
             Backing::Handle(handle) => *handle,
             Backing::Memory(content) => {
-                let end = content.len().min(range.end as usize);
-                return Ok(content.slice(end.min(range.start as usize)..end));
+                let bytes = content.get(range.start as usize..range.end as usize);
+                return Ok(content.slice_ref(bytes.ok_or(ErrorCode::ConditionFailed)?));
             }
         };
         self.check_caller().await?;
@@ -168,11 +168,16 @@ impl Source {
         let size = (piece - range.start % piece).min(range.end - range.start);
         let read = self.visitor.reader().read(handle, range.start, size as u32);
         let is_short = range.start == 0 && size == range.end;
-        if pace.has_lane() || is_short {
-            read.await
+        let bytes = if pace.has_lane() || is_short {
+            read.await?
         } else {
-            in_turn(&self.visitor.turns, read).await
+            in_turn(&self.visitor.turns, read).await?
+        };
+        // A mount has truncated the file.
+        if (bytes.len() as u64) < size {
+            return Err(ErrorCode::ConditionFailed.into());
         }
+        Ok(bytes)
     }
 
     /// Reads the beginning of the range, and removes it from that.
@@ -182,12 +187,7 @@ impl Source {
             bytes = cipher.apply(range.start, &bytes)?;
         }
         range.start += bytes.len() as u64;
-        // A mount has truncated the file.
-        if bytes.is_empty() {
-            Err(ErrorCode::ConditionFailed.into())
-        } else {
-            Ok(bytes)
-        }
+        Ok(bytes)
     }
 
     pub(super) async fn copy(

@@ -151,3 +151,21 @@ printf changed | dd of="$M/file" bs=1 seek=5000000 conv=notrunc status=none
 cmp "$M/file" cached/file; dfs warm cached/file > /dev/null
 dfs umount cached; for piece in cache/*/*; do printf rot | dd of="$piece" bs=1 seek=500 conv=notrunc status=none; done
 dfs mount cached -o cache=cache; cmp "$M/file" cached/file
+
+# A download begins again if a mount truncates its file before the first byte is sent.
+gateway CACHING --cache "$PWD/gateway-cache" --cache-size 64M
+boto <<'END'
+s3, path = client("alice", "CACHING"), f"{M}/cut/file"
+def truncate(done):
+    while not done:
+        os.truncate(path, 1500)
+        with open(path, "ab") as file: file.write(b"x" * 1500)
+        time.sleep(0.002)
+def get(_): return s3.get_object(Bucket="cut", Key="file")["Body"].read()
+s3.create_bucket(Bucket="cut"); s3.put_object(Bucket="cut", Key="file", Body=b"x" * 3000)
+with concurrent.futures.ThreadPoolExecutor(5) as pool:
+    cutting = pool.submit(truncate, done := [])
+    try: assert set(pool.map(get, range(600))) <= {b"x" * 1500, b"x" * 3000}
+    finally: done.append(True)
+cutting.result()
+END
