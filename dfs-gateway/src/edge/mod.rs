@@ -34,6 +34,8 @@ const IDLE: Duration = Duration::from_mins(1);
 const SWEEP_EVERY: Duration = Duration::from_secs(5);
 /// A user is busy with this many requests between two sweeps. They repay the opening of a session.
 const BUSY_REQUESTS: u32 = 32;
+/// With more recent callers, one who is not busy seldom calls again before the session is idle.
+const EARLY_CALLERS_MAX: usize = 2 * SESSIONS_MAX;
 /// A refusal is held back this long, so that a flood costs little processor time.
 const REFUSAL_DELAY: Duration = Duration::from_millis(100);
 /// KiB of bodies in memory, for all callers and for one. Fast transfers have a lane besides.
@@ -198,8 +200,8 @@ impl Edge {
         self.configure_all(Box::new(move |client| client.set_domains(rack.clone(), site.clone())));
     }
 
-    /// While there are fewer sessions, a caller gets one without being busy. Its caches save two of
-    /// three round trips.
+    /// While there are fewer sessions and few callers, a caller gets one without being busy. Its
+    /// caches save two of three round trips.
     pub fn set_early_sessions(&self, count: usize) {
         self.early_sessions.store(count, Ordering::Relaxed);
     }
@@ -296,6 +298,7 @@ impl Edge {
                 all.len() < self.early_sessions.load(Ordering::Relaxed),
             )
         };
+        let is_early = is_early && self.accounts.lock().len() <= EARLY_CALLERS_MAX;
         // Busy users take no session from each other: that would open one for each request.
         let (is_busy, room) = self.account(identity.id, |it| (it.requests >= BUSY_REQUESTS, Arc::clone(&it.room)));
         if (identity.is_anonymous() || work == Work::Copy || ((is_busy || is_early) && has_room && !has_slot))
