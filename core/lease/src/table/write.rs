@@ -137,8 +137,10 @@ impl LeaseTable {
         };
         let is_silent = holder.over_ms() <= now_ms;
         let has_failed = |writer: Writer| writer.session == session && (is_silent || writer.since_ms.is_some());
-        for leased in self.inodes.values_mut() {
-            if leased.writer.is_some_and(has_failed) {
+        for inode in &self.written {
+            if let Some(leased) = self.inodes.get_mut(inode)
+                && leased.writer.is_some_and(has_failed)
+            {
                 leased.unfenced_until_ms = now_ms + ON_THEIR_WAY_MS;
             }
         }
