@@ -61,7 +61,10 @@ impl Client {
             return Ok(None);
         };
         let read = async {
-            let cipher = own.session.cipher(found, file, own.deadline()).await?;
+            let cipher = match host.session.keys.known_cipher(found, file)? {
+                Some(cipher) => cipher,
+                None => own.session.cipher(found, file, own.deadline()).await?,
+            };
             host.read_small(small, &cipher).await
         };
         match read.await {

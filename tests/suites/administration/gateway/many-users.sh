@@ -8,15 +8,15 @@
 gateway ONE --behind-tls; dfs s3 limit set unlimited > /dev/null
 { echo name; seq -f 'u%g' 300; } | dfs user import - > /dev/null
 dfs user subject bob b-17 > /dev/null
-mkdir -m 1777 "$M/open"; dfs volume create "$M/open" > /dev/null
+for name in open read; do mkdir -m 1777 "$M/$name"; dfs volume create "$M/$name" > /dev/null; done
 PYTHONPATH=$SCRIPTS/../mocks PYTHONDONTWRITEBYTECODE=1 boto <<'END'
 import urllib.error
 from issuer import Issuer
 from loopback import Mock
 
 def run(*words): return subprocess.run(words, check=True, stdout=subprocess.PIPE, text=True).stdout
-def call(token, method, key, body=None):
-    request = urllib.request.Request(f"{os.environ['ONE']}/open/{key}", body, {"Authorization": f"Bearer {token}"}, method=method)
+def call(token, method, key, body=None, bucket="open"):
+    request = urllib.request.Request(f"{os.environ['ONE']}/{bucket}/{key}", body, {"Authorization": f"Bearer {token}"}, method=method)
     try:
         with urllib.request.urlopen(request) as answer: return answer.status, answer.read()
     except urllib.error.HTTPError as error: return error.code, None
@@ -73,6 +73,15 @@ same([call(tokens[name], "GET", name)[0] for name in ("u7", "u10", "u8")], [403,
 same(call(tokens["u7"], "PUT", "late", b"x")[0], 403)
 run("dfs", "user", "enable", "u7")
 same(call(tokens["u7"], "GET", "u7")[0], 200)
+
+# Keys that the gateway has fetched for a large file also open a small one.
+for name, size in (("large", 1 << 20), ("small", 9000)):
+    open(f"{M}/read/{name}", "wb").write(bytes(size))
+    os.chmod(f"{M}/read/{name}", 0o644)
+same(call(tokens["u9"], "GET", "large", bucket="read"), (200, bytes(1 << 20)))
+for number in "123": run("dfs", "dev", "kill", f"keys-{number}", "--data", os.environ["D"])
+same(call(tokens["u9"], "GET", "small", bucket="read"), (200, bytes(9000)))
+for number in "123": run("dfs", "dev", "start", f"keys-{number}", "--data", os.environ["D"])
 mock.check()
 END
 soon says u299 dfs audit search --user u299
