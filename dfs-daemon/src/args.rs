@@ -150,7 +150,8 @@ pub struct GatewayArgs {
     /// After SIGTERM, how long to go on listening while /_dfs/ready says no
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = grace)]
     pub grace: std::time::Duration,
-    /// While fewer credentials have a session with caches, each gets one; beyond, only busy ones do
+    /// While fewer credentials have a session with caches, each gets one; beyond, or with over 256
+    /// recent users, only busy ones do
     #[arg(long, value_name = "COUNT", default_value_t = 16, value_parser = clap::value_parser!(u8).range(..=128))]
     pub early_sessions: u8,
     #[command(flatten)]
