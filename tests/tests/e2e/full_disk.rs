@@ -1,7 +1,8 @@
 //! Disks fill up: the application gets ENOSPC, nothing is lost, deleting works, and then service
 //! resumes by itself.
 
-use std::fs;
+use std::fs::{self, File};
+use std::io::{self, Write};
 use std::path::Path;
 use std::sync::Barrier;
 use std::thread;
@@ -12,10 +13,29 @@ use dfs_tests::{DevCluster, LoopDisk, MemoryDisk, drop_caches, run_in, shell};
 use rustix::fs::statvfs;
 
 /// Errors must come at once, not after some deadline.
-const REPORTED_WITHIN: Duration = Duration::from_secs(25);
+const REPORTED_WITHIN: Duration = Duration::from_secs(20);
 
 /// Deleted space becomes free after two keep-alives and a purge.
 const FREED_WITHIN: Duration = Duration::from_secs(15);
+
+/// Each call is timed alone: how long a disk takes to fill depends on the machine.
+fn fill(path: &Path, mib: u32) -> io::Result<()> {
+    fn timed(call: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+        let start = Instant::now();
+        let outcome = call();
+        let took = start.elapsed();
+        assert!(took < REPORTED_WITHIN, "told {outcome:?} after {took:?}");
+        outcome
+    }
+    let (mut file, zeros) = (File::create(path).unwrap(), vec![0; 1 << 20]);
+    let filled = (0..mib)
+        .try_for_each(|_| timed(|| file.write_all(&zeros)))
+        .and_then(|()| timed(|| file.sync_all()));
+    timed(|| {
+        drop(file);
+        filled
+    })
+}
 
 fn fill_and_recover(cluster: &DevCluster, over_mib: u32) {
     let at = &cluster.mount;
@@ -26,14 +46,8 @@ fn fill_and_recover(cluster: &DevCluster, over_mib: u32) {
     ));
     let kept = sum("kept");
 
-    let start = Instant::now();
-    let filled = run_in(
-        at,
-        &format!("dd if=/dev/zero of=fill bs=1M count={over_mib} conv=fsync"),
-    );
-    assert!(!filled.ok(), "more was written than there is room");
-    assert!(filled.stderr.contains("No space left on device"), "{}", filled.stderr);
-    assert!(start.elapsed() < REPORTED_WITHIN, "told after {:?}", start.elapsed());
+    let refusal = fill(&at.join("fill"), over_mib).expect_err("more was written than there is room");
+    assert_eq!(refusal.kind(), io::ErrorKind::StorageFull, "{refusal}");
     let why = cluster.admin(&["why", "--last-error"]).stdout;
     assert!(why.contains("/fill") && why.contains("which disk is full"), "{why}");
 
@@ -140,7 +154,7 @@ fn nodes_that_grow_at_the_same_moment_leave_room_for_other_programs() {
                 scope.spawn(move || {
                     together.wait();
                     if let Err(error) = node.create("segment", SEGMENT_BYTES) {
-                        assert_eq!(error.kind(), std::io::ErrorKind::StorageFull);
+                        assert_eq!(error.kind(), io::ErrorKind::StorageFull);
                     }
                 });
             }
