@@ -13,7 +13,8 @@ shown 9 'mount -t dfs /etc/dfs/cluster.toml mnt && echo hello > mnt/first && cat
 soon is_spread 2
 shown 2 dfs machine list
 soon on 1 '[ $(ls /var/lib/dfs/*/node.toml | wc -l) = 4 ]'
-on 3 dfs machine ok-to-stop m1
+# The answer is no while a node stands aside because the host's disk has stalled.
+soon on 3 dfs machine ok-to-stop m1
 fails 'metadata servers would have no majority' on 3 dfs machine ok-to-stop m1 m2
 fails 'dfs machine replace m2' on 3 dfs machine remove m2
 fails 'fewer than three machines' on 3 dfs machine drain m2
@@ -22,6 +23,8 @@ BACKUP='echo a long passphrase | dfs keys backup'
 fails 'install -d -o dfs' on 1 "$BACKUP" --automatic /srv/missing/keys
 for n in 1 2 3; do on $n 'mkdir -m 777 keys'; done
 on 1 "$BACKUP" --automatic /srv/keys
+# The command waits only for the leader's file.
+for n in 1 2 3; do soon on $n test -s keys/keys-$n.backup; done
 # Only the first machine has the root key.
 fails 'have the root key' on 2 "$BACKUP" --automatic /srv/keys
 fails 'has the root key' on 2 "$BACKUP" /srv/keys/keys-2.backup

@@ -1,21 +1,46 @@
 //! Clusters of several machines, as the manual sets them up. The tests are the scripts in
 //! `tests/suites/machines`.
 
+use std::io::{self, BufRead, BufReader};
 use std::path::Path;
 use std::process::Command;
+use std::sync::mpsc;
+use std::time::Duration;
+use std::{iter, thread};
 
 use dfs_tests::process::dfs_binary;
+
+const REASON_LINES: usize = 20;
 
 #[track_caller]
 fn script(line: &str) {
     let (name, arguments) = line.split_once(' ').unwrap_or((line, ""));
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("suites/machines").join(name);
-    let ended = Command::new("bash")
+    let (output, input) = io::pipe().unwrap();
+    let mut bash = Command::new("bash")
         .arg(path)
         .args(arguments.split_whitespace())
         .env("DFS_BINARY", dfs_binary())
-        .status();
-    assert!(ended.unwrap().success(), "{line} has failed");
+        .stdout(input.try_clone().unwrap())
+        .stderr(input)
+        .spawn()
+        .unwrap();
+    let (sender, lines) = mpsc::channel();
+    thread::spawn(move || {
+        for said in BufReader::new(output).split(b'\n') {
+            let said = String::from_utf8_lossy(&said.unwrap()).into_owned();
+            eprintln!("{said}");
+            let _ = sender.send(said);
+        }
+    });
+    let ended = bash.wait().unwrap();
+    // A process that outlives the script may keep the pipe open.
+    let transcript: Vec<String> = iter::from_fn(|| lines.recv_timeout(Duration::from_secs(2)).ok()).collect();
+    // The servers' logs follow the reason, and bury it in an output that is cut short.
+    let logs = transcript.iter().position(|it| it.starts_with("==> /var/tmp/"));
+    let end = logs.unwrap_or(transcript.len());
+    let reason = transcript[end.saturating_sub(REASON_LINES)..end].join("\n");
+    assert!(ended.success(), "{line} has failed:\n{reason}");
 }
 
 #[test]
