@@ -1,16 +1,30 @@
 //! Clusters of several machines, as the manual sets them up. The tests are the scripts in
 //! `tests/suites/machines`.
 
-use std::io::{self, BufRead, BufReader};
+use std::io::{self, BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::Command;
 use std::sync::mpsc;
+use std::thread;
 use std::time::Duration;
-use std::{iter, thread};
 
 use dfs_tests::process::dfs_binary;
 
 const REASON_LINES: usize = 20;
+
+/// Passes a script's output on, and returns its last lines before the servers' logs. Those logs
+/// bury the reason of a failure in an output that is cut short.
+fn show(output: io::PipeReader) -> String {
+    let mut transcript = Vec::new();
+    for said in BufReader::new(output).split(b'\n') {
+        let said = String::from_utf8_lossy(&said.unwrap()).into_owned();
+        let _ = writeln!(io::stderr(), "{said}");
+        transcript.push(said);
+    }
+    let logs = transcript.iter().position(|it| it.starts_with("==> /var/tmp/"));
+    let end = logs.unwrap_or(transcript.len());
+    transcript[end.saturating_sub(REASON_LINES)..end].join("\n")
+}
 
 #[track_caller]
 fn script(line: &str) {
@@ -25,21 +39,11 @@ fn script(line: &str) {
         .stderr(input)
         .spawn()
         .unwrap();
-    let (sender, lines) = mpsc::channel();
-    thread::spawn(move || {
-        for said in BufReader::new(output).split(b'\n') {
-            let said = String::from_utf8_lossy(&said.unwrap()).into_owned();
-            eprintln!("{said}");
-            let _ = sender.send(said);
-        }
-    });
+    let (sender, reason) = mpsc::sync_channel(1);
+    thread::spawn(move || sender.send(show(output)));
     let ended = bash.wait().unwrap();
     // A process that outlives the script may keep the pipe open.
-    let transcript: Vec<String> = iter::from_fn(|| lines.recv_timeout(Duration::from_secs(2)).ok()).collect();
-    // The servers' logs follow the reason, and bury it in an output that is cut short.
-    let logs = transcript.iter().position(|it| it.starts_with("==> /var/tmp/"));
-    let end = logs.unwrap_or(transcript.len());
-    let reason = transcript[end.saturating_sub(REASON_LINES)..end].join("\n");
+    let reason = reason.recv_timeout(Duration::from_secs(2)).unwrap_or_default();
     assert!(ended.success(), "{line} has failed:\n{reason}");
 }
 
