@@ -271,6 +271,12 @@ pub fn usable(status: &ClusterStatus) -> bool {
         .all(|finding| finding.severity < Health::Failed || is_cured_by_removals(finding))
 }
 
+/// Key servers that run, but cannot help to elect a leader before they have caught up.
+pub fn joining_key_servers(status: &ClusterStatus) -> impl Iterator<Item = NodeName> {
+    let servers = status.key_servers.iter();
+    servers.filter_map(|(name, report)| report.as_ref()?.log_index.is_none().then_some(*name))
+}
+
 /// The status. Without a leader, only what is known without one.
 pub(crate) async fn fetch(admin: &Admin, _: &Empty) -> Outcome<StatusView> {
     let (client, mut loaded) = (admin.status_client().await?, admin.loaded()?.clone());

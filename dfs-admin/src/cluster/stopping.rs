@@ -60,7 +60,8 @@ fn without_majority(status: &ClusterStatus, servers: &BTreeSet<NodeName>) -> Vec
     let view = status::view(status);
     let meta: Vec<_> = view.meta.members.iter().map(|it| (&it.name, it.state)).collect();
     let keys: Vec<_> = view.keys.iter().map(|it| (&it.name, it.state)).collect();
-    let absent = servers | &dfs_health::cut_off(status, servers);
+    let mut absent = servers | &dfs_health::cut_off(status, servers);
+    absent.extend(status::joining_key_servers(status));
     let stays = |(name, state): &&(&String, &str)| {
         matches!(*state, "leader" | "follower") && name.parse().is_ok_and(|name| !absent.contains(&name))
     };
@@ -118,7 +119,48 @@ fn advice(known: &ClusterStatus, servers: &BTreeSet<NodeName>) -> &'static str {
 
 #[cfg(test)]
 mod tests {
+    use dfs_common::MetaId;
+    use dfs_common::wire::backup::BackupState;
+    use dfs_common::wire::keys::{KeyReport, WrapperKind};
+    use dfs_common::wire::meta::DiskRoom;
+
     use super::*;
+
+    #[test]
+    fn a_key_server_that_does_not_vote_yet_makes_no_majority() {
+        let name = |number| NodeName::new(Role::Keys, number);
+        let with_third_at = |third: Option<u64>| {
+            let mut status = status::tests::healthy();
+            for (number, log_index) in [(1, Some(9)), (2, Some(9)), (3, third)] {
+                let report = KeyReport {
+                    wrapper: WrapperKind::Pkcs11,
+                    wrapper_fault: None,
+                    serves: number == 1,
+                    has_custodians: false,
+                    leads: number == 1,
+                    address: "127.0.0.1:1".parse().unwrap(),
+                    log_index,
+                    is_behind: false,
+                    unreached: [].into(),
+                    room: DiskRoom {
+                        total_bytes: 1 << 30,
+                        free_bytes: 1 << 30,
+                        kept_bytes: 0,
+                    },
+                    port_taken: false,
+                    panics: None,
+                    backups: BackupState::default(),
+                    lost: None,
+                };
+                status.key_addresses.insert(MetaId(number), report.address);
+                status.key_servers.push((name(number), Some(report)));
+            }
+            status
+        };
+        assert_eq!(without_majority(&with_third_at(Some(9)), &[name(1)].into()), []);
+        assert_eq!(without_majority(&with_third_at(None), &[name(1)].into()), [Role::Keys]);
+        assert_eq!(without_majority(&with_third_at(None), &[name(3)].into()), []);
+    }
 
     #[test]
     fn stopping_too_many_is_seen_before() {

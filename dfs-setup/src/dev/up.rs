@@ -295,7 +295,10 @@ fn start_cluster(
     if let Some(address) = cluster.gateway() {
         started.0.push((GATEWAY.to_owned(), start_gateway(cluster, address)?));
     }
-    let healthy = |status: &ClusterStatus| status::view(status).health == Health::Ok;
+    // Whoever tries a failure next needs every server's vote.
+    let healthy = |status: &ClusterStatus| {
+        status::view(status).health == Health::Ok && status::joining_key_servers(status).next().is_none()
+    };
     let bound = UP_BOUND.max(start.elapsed() + HEALTHY_BOUND);
     if wait_for(cluster, started, start, bound, healthy).is_ok() {
         return Ok(Health::Ok);

@@ -13,6 +13,8 @@ use super::{SERVERS, health_says, read_anew, rotate, serves, text};
 #[test]
 fn mounts_go_on_without_key_servers_and_new_ones_are_told_why_they_cannot() {
     let cluster = DevCluster::up();
+    let joining = shell(&format!("find {}/nodes -name joining", text(&cluster.data)));
+    assert_eq!(joining, "", "dev up returns before every server votes");
     let mount = cluster.mount.clone();
     for file in ["credentials", "admin"].map(|name| cluster.data.join(name).join("files.key")) {
         assert!(!file.exists(), "{}", file.display());
