@@ -24,6 +24,8 @@ stop storage-1; rm -r "$D/nodes/storage-1/data"; start storage-1; dfs keys rotat
 soon dfs health; stop storage-2 storage-3; start storage-2 storage-3; soon dfs health
 dfs snapshot hold "$S" --until 1h; fails held dfs snapshot remove "$S"
 dfs snapshot restore "$V" --name second --no-snapshot; same second two/v
+# The chunks of removed files count once they are purged.
+soon sh -c 'dfs status -o json | jq -e ".orphans == 0"'
 # Heads count it, and those still change after the restarts.
 steady() { before=$(held); sleep 1; [ "$before" -gt 0 ] && is "$(held)" "$before"; }; soon steady
 dfs snapshot remove "$V" --name second; less() { [ "$(held)" -lt "$before" ] || { echo "$(held) of $before" >&2; false; }; }; soon less
