@@ -51,8 +51,9 @@ impl Client {
     }
 
     /// The content of a small file on a chain, which [`Self::lookup_path_inline`] has just found
-    /// and allowed. `host` fetches the blocks. The keys are this session's, which needs them for
-    /// writes in any case. `None`: an open has to read the file, or to say why it cannot.
+    /// and allowed. `host` fetches the blocks. Keys that `host` lacks are fetched by this session,
+    /// which needs them for writes in any case. `None`: an open has to read the file, or to say why
+    /// it cannot.
     pub async fn read_unopened(&self, found: &Attributes, host: &Self) -> Result<Option<Bytes>> {
         let (own, host) = (self.mount(), host.mount());
         // Only open files are read through the disk cache.
