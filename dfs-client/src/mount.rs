@@ -305,7 +305,6 @@ impl Mount {
         drop(files);
         let mut inner = file.inner.lock();
         inner.learn(&attributes);
-
         inner.view(&attributes)
     }
 
@@ -475,9 +474,13 @@ impl Mount {
     }
 
     pub(crate) fn new_handle(&self, file: Arc<FileState>, mode: OpenMode, voids: Option<u64>) -> Arc<Handle> {
-        file.inner.lock().watch_mut().is_mappable |= mode.read && mode.write;
+        let late = {
+            let mut inner = file.inner.lock();
+            inner.watch_mut().is_mappable |= mode.read && mode.write;
+            inner.errors().sample()
+        };
         let reported = ReportedErrors {
-            late: file.inner.lock().errors().sample(),
+            late,
             refused: self.session.open_handle(file.inode),
         };
         Arc::new(Handle {
@@ -491,14 +494,13 @@ impl Mount {
         })
     }
 
+    /// The handle, even if its session has ended.
+    pub(crate) fn find_handle(&self, id: FileHandleId) -> Option<Arc<Handle>> {
+        self.files.lock().handles.get(&id).cloned()
+    }
+
     pub(crate) fn handle(&self, id: FileHandleId) -> Result<Arc<Handle>> {
-        let handle = self
-            .files
-            .lock()
-            .handles
-            .get(&id)
-            .cloned()
-            .ok_or(Reason::NoHandle(id))?;
+        let handle = self.find_handle(id).ok_or(Reason::NoHandle(id))?;
         self.check_session(&handle.file)?;
         handle.note_use();
         Ok(handle)
@@ -535,10 +537,18 @@ impl Mount {
         .into())
     }
 
+    pub(crate) fn open_files(&self) -> Vec<Arc<FileState>> {
+        self.open_files_where(|_| true)
+    }
+
+    /// `is_wanted` runs under the lock of the table, so it may only look at the file.
+    pub(crate) fn open_files_where(&self, is_wanted: impl Fn(&FileState) -> bool) -> Vec<Arc<FileState>> {
+        let files = self.files.lock();
+        files.open.values().filter(|file| is_wanted(file)).cloned().collect()
+    }
+
     /// The open files that have anything unsent or unreported.
     pub(crate) fn busy_files(&self) -> Vec<Arc<FileState>> {
-        let files = self.files.lock();
-        let busy = files.open.values().filter(|file| !file.inner.lock().is_quiet());
-        busy.cloned().collect()
+        self.open_files_where(|file| !file.is_quiet())
     }
 }

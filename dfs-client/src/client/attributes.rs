@@ -52,7 +52,7 @@ impl Client {
     #[must_use]
     pub fn is_being_written(&self, inode: InodeId) -> bool {
         let file = self.mount().open_file(inode);
-        file.is_some_and(|file| !file.inner.lock().is_quiet())
+        file.is_some_and(|file| !file.is_quiet())
     }
 
     /// Changes what `set` names; `length` truncates or extends the file. `handle` is the open file

@@ -93,7 +93,7 @@ impl Leaving {
             // This carries the handles of an earlier session over.
             let _ = self.0.handle(id).await;
         }
-        let files: Vec<_> = mount.files.lock().open.values().cloned().collect();
+        let files = mount.open_files();
         *self.1.lock() = mount.kernel_pages.ticket();
         if let Some(pages) = mount.pages.get() {
             for file in &files {
@@ -108,7 +108,7 @@ impl Leaving {
     pub async fn hand_over<T>(&self, deadline: Instant, replace: impl AsyncFnOnce(Handover) -> T) -> Result<T> {
         let mount = Arc::clone(self.0.mount());
         let settled = dfs_tasks::spawn(async move {
-            let files: Vec<_> = mount.files.lock().open.values().cloned().collect();
+            let files = mount.open_files();
             for file in &files {
                 mount.publish(file).await;
             }

@@ -25,7 +25,7 @@ impl Client {
     /// Frees what the handle has read ahead. Its reads then fetch only what they need.
     #[doc(hidden)]
     pub fn stop_read_ahead(&self, handle: FileHandleId) {
-        let open = self.mount().files.lock().handles.get(&handle).cloned();
+        let open = self.mount().find_handle(handle);
         if let Some(open) = open {
             let mut ahead = open.ahead.lock();
             ahead.clear();
@@ -35,7 +35,7 @@ impl Client {
 
     #[doc(hidden)]
     pub fn resume_read_ahead(&self, handle: FileHandleId) {
-        let open = self.mount().files.lock().handles.get(&handle).cloned();
+        let open = self.mount().find_handle(handle);
         if let Some(open) = open {
             open.ahead.lock().is_off = false;
         }
@@ -167,7 +167,7 @@ impl Client {
         if !mount.knows_end(&file) {
             mount.refresh(&file, mount.deadline()).await?;
         }
-        let length = file.inner.lock().length();
+        let length = file.length();
         if check_room((offset, bytes), length, free_bytes).is_err_and(|it| it.code == dfs_common::ErrorCode::NoSpace) {
             mount.await_room(&file, offset + bytes).await?;
             free_bytes = self.stat_fs(file.inode).await?.free_bytes;

@@ -83,7 +83,7 @@ impl Client {
     #[doc(hidden)]
     #[must_use]
     pub fn open_length(&self, inode: InodeId) -> Option<u64> {
-        Some(self.mount().open_file(inode)?.inner.lock().length())
+        Some(self.mount().open_file(inode)?.length())
     }
 
     /// The kernel may have an older length or older pages of this open file than a callback gave

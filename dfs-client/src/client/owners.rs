@@ -16,7 +16,7 @@ use crate::mount::state::FileState;
 
 impl Mount {
     pub(super) fn changes_quotas(file: &FileState, set: &SetAttributes) -> bool {
-        let owner = file.inner.lock().owner();
+        let owner = file.owner();
         let is_other = set.uid.is_some_and(|uid| uid != owner.uid) || set.gid.is_some_and(|gid| gid != owner.gid);
         is_other && file.volume != VolumeId::DEFAULT && !planted::is(Bug::ChownLeavesBuffer)
     }

@@ -157,7 +157,7 @@ impl Client {
     /// The number of changes to the open file that others may have made, as far as this mount
     /// knows.
     fn seen(&self, handle: FileHandleId) -> Result<u64> {
-        Ok(self.mount().handle(handle)?.file.inner.lock().foreign())
+        Ok(self.mount().handle(handle)?.file.foreign())
     }
 
     /// Sets the file's length, unless somebody else has changed the file since `since`. In that

@@ -118,12 +118,15 @@ impl Mount {
         deadline: Instant,
     ) -> Result<Vec<Entry>> {
         let (mut gone, mut uncut) = (Vec::new(), Vec::new());
-        let cut = file.inner.lock().cut();
+        let cut = file.cut();
         // Newest first, because what covered an older write may itself be gone.
         let mut newer: Vec<Entry> = Vec::with_capacity(entries.len());
         for entry in entries.iter().rev() {
-            let may_be_cut = !cut.is_cutting() && !file.inner.lock().outlived_cuts(entry);
-            let since = file.inner.lock().cuts_since(entry.cut);
+            let (has_outlived, since) = {
+                let inner = file.inner.lock();
+                (inner.outlived_cuts(entry), inner.cuts_since(entry.cut))
+            };
+            let may_be_cut = !cut.is_cutting() && !has_outlived;
             let last_left = since.map_or(u64::MAX, |since| since.last_left_bytes);
             if may_be_cut
                 && (self.ends_as_written(file, chain, entry, deadline).await?

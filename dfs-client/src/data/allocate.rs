@@ -48,7 +48,7 @@ impl Mount {
             let _lease = self.lease(file, deadline).await?;
             let _turn = self.turn(file, "fallocate", deadline).await?;
             self.commit_lengths(file, deadline).await?;
-            let is_done = || file.inner.lock().attributes().length_bytes >= length;
+            let is_done = || file.committed_length() >= length;
             while !is_done() && self.extend_held(file, caller, length, deadline).await?.is_none() {
                 self.clear_end(file, deadline).await?;
                 if is_done() {

@@ -86,7 +86,7 @@ impl Mount {
         let (mount, used, file) = (Arc::clone(self), self.using(file), Arc::clone(file));
         dfs_tasks::spawn(async move {
             let _used = used;
-            while file.inner.lock().readers().is_owing() {
+            while file.owes_callback() {
                 tokio::time::sleep(GATHER).await;
                 mount.publish(&file).await;
             }
@@ -95,7 +95,7 @@ impl Mount {
 
     /// Waits until other mounts see the pages that the kernel has written back.
     pub(crate) async fn publish(&self, file: &FileState) {
-        if file.inner.lock().readers().is_owing() {
+        if file.owes_callback() {
             self.call_readers(file, None).await;
         }
     }

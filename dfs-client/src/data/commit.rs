@@ -42,7 +42,7 @@ impl Mount {
     /// The same for close(2), which also announces a finished write.
     pub(crate) async fn flush_at_close(self: &Arc<Self>, file: &Arc<FileState>, deadline: Instant) -> Result<()> {
         self.flush_for(file, CommitReason::Close, deadline).await?;
-        if file.inner.lock().unannounced() == PendingChanges::Writes {
+        if file.unannounced() == PendingChanges::Writes {
             let (mount, file) = (Arc::clone(self), Arc::clone(file));
             // For a held file this only queues a change, which is not worth a change of threads.
             if let StartOutcome::Waiting(announced) = inline::start(async move { mount.announce(&file).await })
@@ -76,7 +76,7 @@ impl Mount {
         deadline: Instant,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            if file.inner.lock().is_quiet() {
+            if file.is_quiet() {
                 return Ok(());
             }
             self.drain(file, deadline).await?;
@@ -150,14 +150,14 @@ impl Mount {
     async fn end_growth_of(self: &Arc<Self>, file: &Arc<FileState>, deadline: Instant) -> Result<()> {
         // The commit that has the turn may be about to begin a growth.
         let _turn = self.turn(file, "commit", deadline).await?;
-        if file.inner.lock().growing().is_some() {
+        if file.is_growing() {
             self.commit_in_turn(file, CommitReason::Last, None, deadline).await?;
         }
         Ok(())
     }
 
     async fn stop_growing(&self, file: &FileState, deadline: Instant) -> Result<()> {
-        if file.inner.lock().growing().is_none() {
+        if !file.is_growing() {
             return Ok(());
         }
         let fresh = self.fetch_attributes(file.inode, deadline).await;
@@ -242,7 +242,7 @@ impl Mount {
             }
         }
         self.forget_if_idle(file);
-        if file.inner.lock().unannounced() != PendingChanges::Nothing {
+        if file.unannounced() != PendingChanges::Nothing {
             self.announce(file).await;
         }
     }
@@ -274,11 +274,7 @@ impl Mount {
     /// Returns the room that a volume counts for a growing file which is no longer written.
     fn end_idle_growth(self: &Arc<Self>, file: Arc<FileState>, now_ms: u64) {
         let is_idle = now_ms.saturating_sub(file.committed_ms.load(Ordering::Relaxed)) >= IDLE_GROWTH_MS;
-        if is_idle
-            && file.volume != VolumeId::DEFAULT
-            && file.inner.lock().growing().is_some()
-            && self.check_session(&file).is_ok()
-        {
+        if is_idle && file.volume != VolumeId::DEFAULT && file.is_growing() && self.check_session(&file).is_ok() {
             file.committed_ms.store(now_ms, Ordering::Relaxed);
             let mount = Arc::clone(self);
             dfs_tasks::spawn(async move { mount.end_growth(&[file.inode], mount.deadline()).await });
@@ -368,8 +364,7 @@ impl Buffers for Mount {
     }
 
     fn has_growing(&self) -> bool {
-        let open: Vec<_> = self.files.lock().open.values().cloned().collect();
-        open.iter().any(|file| file.inner.lock().growing().is_some())
+        !self.open_files_where(FileState::is_growing).is_empty()
     }
 
     async fn lease_held(self: &Arc<Self>, written: &[InodeId]) {
@@ -396,12 +391,8 @@ impl Buffers for Mount {
 
     async fn settle(self: &Arc<Self>, deadline: Instant) -> bool {
         let synced = self.make_durable(deadline).await;
-        let open: Vec<_> = self.files.lock().open.values().cloned().collect();
-        let growing: Vec<InodeId> = open
-            .iter()
-            .filter(|file| file.inner.lock().growing().is_some())
-            .map(|file| file.inode)
-            .collect();
+        let growing = self.open_files_where(FileState::is_growing);
+        let growing: Vec<InodeId> = growing.iter().map(|file| file.inode).collect();
         let has_ended = self.end_growth(&growing, deadline).await;
         let synced = synced.and(self.chunks.sync_to_quorum(deadline).await);
         let outcome = synced.and(self.session.wait_reported(deadline).await);

@@ -84,7 +84,7 @@ impl Mount {
             return Ok(QuotaReservation(None));
         }
         loop {
-            let of = (file.volume, file.inner.lock().owner());
+            let of = (file.volume, file.owner());
             let allowance = Arc::clone(self.allowances.0.lock().entry(of).or_default());
             if let Some(drawn) = self.try_draw((&allowance, of.1), file, (offset, bytes))? {
                 return Ok(drawn);

@@ -274,7 +274,7 @@ impl Mount {
             return Ok(());
         }
         let table = self.chunks.routing().with_table(file.layout.table, deadline).await?;
-        let last = file.layout.chunk_of(file.inner.lock().attributes().length_bytes).0;
+        let last = file.layout.chunk_of(file.committed_length()).0;
         let chains = file.layout.chains(&table.tables[&file.layout.table]);
         let chains: BTreeSet<ChainId> = chains.take(last as usize + 1).collect();
         let mut tasks = JoinSet::new();

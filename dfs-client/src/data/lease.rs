@@ -140,14 +140,17 @@ impl Mount {
     /// Whether the slab lies where it belongs. That can change whenever its sender waits.
     pub(super) fn is_in_place(&self, file: &FileState, slab: &Slab) -> bool {
         // In this order: a task that gets the lease back marks lost writes before it is covered.
-        (self.needs_no_lease(file, slab) || self.session.covers(file.inode)) && !file.inner.lock().is_overtaken(slab)
+        (self.needs_no_lease(file, slab) || self.session.covers(file.inode)) && !file.is_overtaken(slab)
     }
 
     /// Overwrites go on while the metadata group is away. But a late one could replace what another
     /// mount has written since it took the lease.
     fn needs_no_lease(&self, file: &FileState, slab: &Slab) -> bool {
-        let may_be_older = self.is_late(slab.since_ms) && file.inner.lock().had_write_right();
-        file.inner.lock().is_within_right(slab.end()) && (!may_be_older || self.session.is_leader_away())
+        let inner = file.inner.lock();
+        let may_be_older = self.is_late(slab.since_ms) && inner.had_write_right();
+        let is_within = inner.is_within_right(slab.end());
+        drop(inner);
+        is_within && (!may_be_older || self.session.is_leader_away())
     }
 
     fn is_late(&self, written_ms: u64) -> bool {
@@ -164,11 +167,11 @@ impl Mount {
             if self.is_in_place(file, slab) {
                 return Ok(());
             }
-            if file.inner.lock().is_overtaken(slab) {
+            if file.is_overtaken(slab) {
                 return Err(overtaken(file));
             }
             self.check_session(file)?;
-            let is_within = file.inner.lock().is_within_right(slab.end());
+            let is_within = file.is_within_right(slab.end());
             let granted = || {
                 if is_within {
                     Instant::now() + PATIENCE
@@ -179,7 +182,7 @@ impl Mount {
             let error = tokio::select! {
                 biased;
                 _turn = file.lease_turn.lock() => match self.regain(file, granted(), self.deadline()).await {
-                    Ok(_) if file.inner.lock().is_overtaken(slab) => return Err(overtaken(file)),
+                    Ok(_) if file.is_overtaken(slab) => return Err(overtaken(file)),
                     Ok(_) => return Ok(()),
                     Err(error) if is_final(&error) || !self.session.is_leased() => return Err(error),
                     Err(error) => error,
@@ -347,7 +350,7 @@ impl Mount {
     /// See [`Buffers::lease_held`](crate::meta::Buffers::lease_held).
     pub(super) async fn lease_held_files(self: &Arc<Self>, written: &[InodeId]) {
         let mut files: Vec<_> = written.iter().filter_map(|&inode| self.open_file(inode)).collect();
-        files.retain(|file| !file.inner.lock().is_quiet() && !self.session.may_write(file.inode));
+        files.retain(|file| !file.is_quiet() && !self.session.may_write(file.inode));
         for files in files.chunks(WRITE_LEASES_TOGETHER) {
             let deadline = Instant::now() + LEASE_HELD;
             let (mut turns, mut inodes) = (Vec::new(), Vec::new());
@@ -379,7 +382,7 @@ impl Mount {
         // The file's own fsync and close report an error.
         let _ = self.flush(file, self.deadline()).await;
         let _turn = self.turn_to_return(file, Instant::now() + RETURN).await;
-        let is_sent = file.inner.lock().is_quiet();
+        let is_sent = file.is_quiet();
         let (run, returned) = self.session.start_returns(|inode| inode != file.inode || !is_sent);
         if !returned.is_empty() {
             self.session.report_opens(&[file.inode]).await;

@@ -63,11 +63,11 @@ impl Mount {
     /// Has the effect of a hole, but takes room.
     pub(crate) async fn write_zeros(self: &Arc<Self>, handle: &Handle, range: ByteRange) -> Result<()> {
         let zeros = Bytes::from(vec![0; MAX_IO_SIZE_BYTES]);
-        let end = range.end.min(handle.file.inner.lock().length());
+        let end = range.end.min(handle.file.length());
         for at in (range.start..end).step_by(zeros.len()) {
             // Somebody may have truncated the file, which must not grow again.
             self.refresh(&handle.file, self.deadline()).await?;
-            let left = end.min(handle.file.inner.lock().length()).saturating_sub(at);
+            let left = end.min(handle.file.length()).saturating_sub(at);
             let part = zeros.slice(..zeros.len().min(left as usize));
             self.write(
                 handle,

@@ -79,7 +79,7 @@ impl Mount {
                 if handle.mode.direct && bytes.contains(&0) {
                     self.refresh(file, deadline).await?;
                 }
-                if file.inner.lock().cut() == plan.cut || !bytes.contains(&0) {
+                if file.cut() == plan.cut || !bytes.contains(&0) {
                     return Ok(bytes);
                 }
                 if Instant::now() >= deadline {
@@ -144,7 +144,7 @@ impl Mount {
             // As on a local disk, a direct read must not return bytes that others cannot see yet,
             // and that may still be lost. The length counts buffered writes, so it was taken first.
             self.drain(file, deadline).await?;
-            let size = size.min(file.inner.lock().length().saturating_sub(offset));
+            let size = size.min(file.length().saturating_sub(offset));
             return self.fetch(file, offset, size, deadline).await.map(Bytes::from);
         }
         if covers(pieces, offset, size) {
@@ -185,7 +185,7 @@ impl Mount {
             };
             // It may have been fetched before another mount closed the file, and this mount may
             // have learned of that close while it waited.
-            let part = part.filter(|_| file.inner.lock().foreign() == plan.foreign);
+            let part = part.filter(|_| file.foreign() == plan.foreign);
             let range = (at - start) as usize..(upto - start) as usize;
             let part = part.filter(|bytes| bytes.len() >= range.end);
             let count = if part.is_some() {

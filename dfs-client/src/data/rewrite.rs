@@ -66,13 +66,18 @@ impl Mount {
             // guarantees what the pass reads and writes.
             let epoch = self.chunks.routing().current().chain(chain).map(|info| info.epoch);
             self.refresh(file, deadline).await?;
-            let (writes, entries, cut) = {
+            let (writes, entries, cut, has_gaps) = {
                 let inner = file.inner.lock();
                 let Some(writes) = inner.unsynced().on(chain) else {
                     // Another task that waited for the same has done it.
                     return Ok(());
                 };
-                (writes, inner.kept().on(chain), inner.cut())
+                (
+                    writes,
+                    inner.kept().on(chain),
+                    inner.cut(),
+                    inner.unsynced().has_gaps(chain),
+                )
             };
             // Nobody knows yet what the cut will leave. It may be this mount's own cut.
             if cut.is_cutting() {
@@ -89,8 +94,7 @@ impl Mount {
                     .sync(chain, level, VOUCHES_FOR_NOTHING, whose, deadline)
                     .await;
             }
-            let gaps = file.inner.lock().unsynced().has_gaps(chain);
-            let (Some(epoch), false) = (epoch, gaps) else {
+            let (Some(epoch), false) = (epoch, has_gaps) else {
                 return Err(refusal);
             };
             match self.replay(file, chain, entries, cut, deadline).await {

@@ -75,7 +75,7 @@ impl Mount {
             if file.layers() != layers {
                 continue;
             }
-            let mut cut = file.inner.lock().cut();
+            let mut cut = file.cut();
             if cut.is_cutting() {
                 return Err(Reason::Truncating(file.inode).into());
             }
@@ -100,7 +100,7 @@ impl Mount {
                         epoch,
                         ..WriteReceipt::default()
                     }),
-                    file.inner.lock().cut(),
+                    file.cut(),
                 );
             }
             match sent {
@@ -169,7 +169,7 @@ impl Mount {
         deadline: Instant,
     ) -> Result<()> {
         let end = file.layout.block_start(run.chunk, run.first) + run.data.len() as u64;
-        if file.inner.lock().is_within_right(end) {
+        if file.is_within_right(end) {
             self.refresh(file, deadline).await
         } else {
             Err(error)
@@ -217,11 +217,11 @@ impl Mount {
         deadline: Instant,
     ) -> Result<()> {
         let end = file.layout.block_start(index, block) + length as u64;
-        if length == 0 || end <= file.inner.lock().stable_length() {
+        if length == 0 || end <= file.stable_length() {
             return Ok(());
         }
         self.refresh(file, deadline).await?;
-        if end <= file.inner.lock().stable_length() {
+        if end <= file.stable_length() {
             return Ok(());
         }
         Err(Reason::WrittenBeyondEnd {

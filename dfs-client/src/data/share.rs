@@ -36,14 +36,13 @@ pub enum Sharing {
 
 /// Whether the range can be appended to the target, and should be.
 fn is_shareable(source: &FileState, target: &FileState, range: &Range<u64>, sharing: Sharing) -> bool {
-    let (bytes, length) = (range.end.saturating_sub(range.start), source.inner.lock().length());
+    let (bytes, length) = (range.end.saturating_sub(range.start), source.length());
     let is_worth = sharing == Sharing::Always || bytes >= length.clamp(SHORTEST_BYTES, SHORTEST_PART_BYTES);
     let fits = match target.layers().top() {
         Some(top) => top.base.data == source.data,
         None => is_worth,
     };
-    let is_appended =
-        range.start >= target.inner.lock().length() && range.start.is_multiple_of(BLOCK_SIZE_BYTES as u64);
+    let is_appended = range.start >= target.length() && range.start.is_multiple_of(BLOCK_SIZE_BYTES as u64);
     fits && !source.may_be_inline()
         && is_appended
         && bytes > 0
@@ -61,7 +60,7 @@ impl Mount {
         sharing: Sharing,
     ) -> BoxFuture<'a, Result<Option<u64>>> {
         Box::pin(async move {
-            let within = || range.start..range.end.min(source.inner.lock().length());
+            let within = || range.start..range.end.min(source.length());
             if !is_shareable(source, target, &within(), sharing) {
                 return Ok(None);
             }
@@ -70,14 +69,14 @@ impl Mount {
                 self.flush(source, deadline).await?;
                 self.fsync(source, SyncScope::Data, deadline).await?;
             }
-            let (range, cut) = (within(), source.inner.lock().cut());
+            let (range, cut) = (within(), source.cut());
             let base = match self.durable_base(source, target, BaseAge::Earlier, deadline).await? {
                 None => self.durable_base(source, target, BaseAge::New, deadline).await?,
                 earlier => earlier,
             };
             // A cut may have removed what the base is said to have.
             self.refresh(source, deadline).await?;
-            let Some(base) = base.filter(|_| source.inner.lock().cut() == cut && !cut.is_cutting()) else {
+            let Some(base) = base.filter(|_| source.cut() == cut && !cut.is_cutting()) else {
                 return Ok(None);
             };
             let share = Share {
@@ -88,7 +87,7 @@ impl Mount {
                 mtime: self.session.file_clock.now(),
             };
             // The group takes it from the allowance, and counts all that the clone keeps.
-            let kept_bytes = source.layers().kept_bytes().max(source.inner.lock().length());
+            let kept_bytes = source.layers().kept_bytes().max(source.length());
             let end = if target.layers().kept_bytes() < kept_bytes {
                 kept_bytes
             } else {
@@ -137,7 +136,7 @@ impl Mount {
                 .is_empty())
         };
         let routing = self.chunks.routing().with_table(source.layout.table, deadline).await?;
-        let last = source.layout.chunk_of(source.inner.lock().length());
+        let last = source.layout.chunk_of(source.length());
         let chains = source
             .layout
             .chains(&routing.tables[&source.layout.table])
@@ -163,7 +162,7 @@ impl Mount {
             self.clear_end(file, deadline).await?;
         }
         let share = Share {
-            cut: file.inner.lock().cut(),
+            cut: file.cut(),
             ..share
         };
         match self

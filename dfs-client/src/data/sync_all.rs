@@ -203,7 +203,7 @@ impl Mount {
             if let Some(refused) = self.session.unreported_since_sync() {
                 return Err(refused);
             }
-            let files: Vec<_> = self.files.lock().open.values().cloned().collect();
+            let files = self.open_files();
             let unreported = files.iter().find_map(|file| file.inner.lock().errors().unreported());
             match unreported {
                 Some(error) => Err(error),

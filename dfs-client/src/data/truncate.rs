@@ -89,7 +89,7 @@ impl Mount {
         let _lease = self.lease(file, deadline).await?;
         let _turn = self.turn(file, "truncate", deadline).await?;
         self.commit_lengths(file, deadline).await?;
-        let before = file.inner.lock().length();
+        let before = file.length();
         let mut attempt = 0;
         loop {
             match self.set_length_once(file, caller, length, deadline).await {
@@ -119,7 +119,7 @@ impl Mount {
         length: u64,
         deadline: Instant,
     ) -> Result<Attributes> {
-        let known = || file.inner.lock().attributes().length_bytes;
+        let known = || file.committed_length();
         if length < known() {
             return self.cut_once(file, caller, Cut::Shorten(length), deadline).await;
         }
@@ -130,7 +130,7 @@ impl Mount {
             // Data that others have sent and not committed came before this call, so it is removed.
             // A writer that is alive sends it again.
             self.refresh(file, deadline).await?;
-            let is_cutting = file.inner.lock().cut().is_cutting();
+            let is_cutting = file.cut().is_cutting();
             if length == known() && (is_cutting || self.data_end(file, length, deadline).await? > length) {
                 return self.cut_once(file, caller, Cut::Shorten(length), deadline).await;
             }
@@ -147,7 +147,7 @@ impl Mount {
     /// the write. A file that this mount holds has nothing there.
     pub(super) async fn clear_gap(self: &Arc<Self>, file: &Arc<FileState>, to: u64, deadline: Instant) -> Result<()> {
         let _alone = exclude_writes(file, "write beyond the end of", deadline).await?;
-        if file.inner.lock().length() >= to {
+        if file.length() >= to {
             return Ok(());
         }
         self.drain(file, deadline).await?;
@@ -204,7 +204,7 @@ impl Mount {
             mtime: Some(self.session.file_clock.now()),
             clear_suid: drops_privileges(caller),
             growing: false,
-            cut: file.inner.lock().cut(),
+            cut: file.cut(),
             sparse: true,
             closes: false,
         };
@@ -223,7 +223,7 @@ impl Mount {
             return Ok(());
         }
         let began = Instant::now();
-        let mut since = (began, file.inner.lock().attributes().length_bytes);
+        let mut since = (began, file.committed_length());
         loop {
             self.commit_lengths(file, deadline).await?;
             self.refresh(file, deadline).await?;
@@ -262,10 +262,10 @@ impl Mount {
     /// Waits until no cut of the file is in progress, and finishes a cut that its own mount does
     /// not finish. The caller must hold the commit turn.
     pub(super) async fn outwait_cut(self: &Arc<Self>, file: &Arc<FileState>, deadline: Instant) -> Result<()> {
-        let mut seen = (file.inner.lock().cut(), Instant::now());
+        let mut seen = (file.cut(), Instant::now());
         loop {
             self.refresh(file, deadline).await?;
-            let cut = file.inner.lock().cut();
+            let cut = file.cut();
             if !cut.is_cutting() {
                 return Ok(());
             }
@@ -287,8 +287,9 @@ impl Mount {
         Box::pin(async move {
             let look = file.inner.lock().watch_mut().begin_look();
             let fresh = self.fetch_attributes(file.inode, deadline).await?;
-            file.inner.lock().learn_fresh(&fresh);
-            file.inner.lock().watch_mut().end_look(look, self.now_ms());
+            let mut inner = file.inner.lock();
+            inner.learn_fresh(&fresh);
+            inner.watch_mut().end_look(look, self.now_ms());
             Ok(())
         })
     }
@@ -335,11 +336,11 @@ impl Mount {
         self.refresh(file, deadline).await?;
         // Waiting for a cut in progress would be in vain: its end needs the write lease, which this
         // mount keeps until it has fenced the file.
-        let cut = file.inner.lock().cut();
+        let cut = file.cut();
         if cut.is_cutting() && !self.cut_garbage(file, cut, deadline).await? {
             return Ok(false);
         }
-        let cut = file.inner.lock().cut();
+        let cut = file.cut();
         self.cut_garbage(file, cut, deadline).await
     }
 
@@ -390,7 +391,7 @@ impl Mount {
             mtime: Some(mtime),
             only_in,
         };
-        let known = file.inner.lock().cut();
+        let known = file.cut();
         let begun = async {
             let begun = self.session.change(caller, begin, deadline).await?;
             let NamespaceChange::CutBegun {

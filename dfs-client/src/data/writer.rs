@@ -145,7 +145,7 @@ impl Mount {
             match self.send_slab(file, slab, durability, deadline).await {
                 Err(error) if error.code == ErrorCode::StaleCut && Instant::now() < deadline => {
                     let turn = self.turn(file, "write", deadline).await?;
-                    if file.inner.lock().cut().is_cutting() {
+                    if file.cut().is_cutting() {
                         self.outwait_cut(file, deadline).await?;
                     } else {
                         self.clear_end(file, deadline).await?;

@@ -62,9 +62,7 @@ impl PageCache for Kernel {
             for file in mapped.into_iter().filter_map(|inode| mount.open_file(inode)) {
                 self.collect_stores(&file, mount.deadline()).await;
             }
-            let is_owing = |file: &&Arc<FileState>| file.inner.lock().readers().is_owing();
-            let owing: Vec<_> = mount.files.lock().open.values().filter(is_owing).cloned().collect();
-            for file in owing {
+            for file in mount.open_files_where(FileState::owes_callback) {
                 mount.publish(&file).await;
             }
         })
@@ -186,7 +184,7 @@ impl Kernel {
     /// Gives the kernel the file as it is now.
     pub(crate) async fn show_present(&self, mount: &Mount, file: &Arc<FileState>) {
         mount.look_for_changes(file, mount.deadline()).await;
-        let length = file.inner.lock().length();
+        let length = file.length();
         self.refresh_kernel(file, Some(length)).await;
     }
 }

@@ -36,7 +36,7 @@ impl Kernel {
 
     /// Checks the open files at once, those with pages first.
     pub(super) fn recheck_open_files(self: Arc<Self>, mount: Arc<Mount>) {
-        let mut open: Vec<_> = mount.files.lock().open.values().cloned().collect();
+        let mut open = mount.open_files();
         open.sort_by_cached_key(|file| {
             let inner = file.inner.lock();
             let watch = inner.watch();

@@ -9,9 +9,12 @@ use std::time::Duration;
 
 use dfs_common::clone::Layers;
 use dfs_common::{
-    ChainId, ChunkIndex, DataId, InodeId, Layout, Level, Result, RoutingTable, SessionId, SnapshotSlot, VolumeId,
+    ChainId, ChunkIndex, CutEpoch, DataId, InodeId, Layout, Level, Owner, Result, RoutingTable, SessionId,
+    SnapshotSlot, VolumeId,
 };
 use dfs_crypto::block::BlockCipher;
+use dfs_file::dirty::Slab;
+use dfs_file::pending::PendingChanges;
 use dfs_file::state::FileCore;
 use parking_lot::Mutex;
 use tokio::sync::{MutexGuard, RwLock, Semaphore, watch};
@@ -127,10 +130,64 @@ impl FileState {
     pub(crate) async fn grows_beyond(&self, end: u64, deadline: Instant) -> bool {
         let until = deadline.min(Instant::now() + WRITES_IN_PROGRESS);
         let _alone = tokio::time::timeout_at(until, self.gate.write()).await;
-        self.inner.lock().length() > end && Instant::now() < deadline
+        self.length() > end && Instant::now() < deadline
     }
 
     pub(crate) fn tick(&self) {
         self.progress.send_modify(|count| *count += 1);
+    }
+}
+
+/// Single facts, as [`FileCore`] defines them. Each may be outdated when it is returned, so a
+/// decision that needs two of them takes the lock itself.
+impl FileState {
+    pub(crate) fn length(&self) -> u64 {
+        self.inner.lock().length()
+    }
+
+    pub(crate) fn stable_length(&self) -> u64 {
+        self.inner.lock().stable_length()
+    }
+
+    /// The length that the metadata group is known to have.
+    pub(crate) fn committed_length(&self) -> u64 {
+        self.inner.lock().attributes().length_bytes
+    }
+
+    pub(crate) fn cut(&self) -> CutEpoch {
+        self.inner.lock().cut()
+    }
+
+    pub(crate) fn owner(&self) -> Owner {
+        self.inner.lock().owner()
+    }
+
+    pub(crate) fn foreign(&self) -> u64 {
+        self.inner.lock().foreign()
+    }
+
+    pub(crate) fn unannounced(&self) -> PendingChanges {
+        self.inner.lock().unannounced()
+    }
+
+    pub(crate) fn is_quiet(&self) -> bool {
+        self.inner.lock().is_quiet()
+    }
+
+    pub(crate) fn is_growing(&self) -> bool {
+        self.inner.lock().growing().is_some()
+    }
+
+    pub(crate) fn is_overtaken(&self, slab: &Slab) -> bool {
+        self.inner.lock().is_overtaken(slab)
+    }
+
+    pub(crate) fn is_within_right(&self, end: u64) -> bool {
+        self.inner.lock().is_within_right(end)
+    }
+
+    /// Whether other kernels have yet to hear of pages that this one has written back.
+    pub(crate) fn owes_callback(&self) -> bool {
+        self.inner.lock().readers().is_owing()
     }
 }
