@@ -5,6 +5,7 @@ pub(crate) mod allocate;
 mod buffering;
 pub(crate) mod cached;
 mod callbacks;
+mod chunk_cuts;
 pub(crate) mod commit;
 mod draw;
 pub(crate) mod fsync;
