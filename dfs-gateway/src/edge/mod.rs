@@ -4,6 +4,7 @@
 //! All callers share one session, in which nothing is cached. The first few, and busy ones, get a
 //! session of their own, with caches, for as long as there is room.
 
+mod choice;
 mod credentials;
 mod limiter;
 pub(crate) mod pace;
@@ -23,19 +24,13 @@ use parking_lot::Mutex;
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
+use self::choice::{Counts, SESSIONS_MAX, SESSIONS_OF_ONE_MAX};
 pub(crate) use self::credentials::unix_seconds;
 use self::credentials::{Borrower, Credentials, LOOKUP_TIME, Principal};
 use self::limiter::Limiter;
 
-/// Each has connections of its own, of which servers allow one host 1,024.
-const SESSIONS_MAX: usize = 128;
-const SESSIONS_OF_ONE_MAX: usize = SESSIONS_MAX / 4;
 const IDLE: Duration = Duration::from_mins(1);
 const SWEEP_EVERY: Duration = Duration::from_secs(5);
-/// A user is busy with this many requests between two sweeps. They repay the opening of a session.
-const BUSY_REQUESTS: u32 = 32;
-/// With more recent callers, one who is not busy seldom calls again before the session is idle.
-const EARLY_CALLERS_MAX: usize = 2 * SESSIONS_MAX;
 /// A refusal is held back this long, so that a flood costs little processor time.
 const REFUSAL_DELAY: Duration = Duration::from_millis(100);
 /// KiB of bodies in memory, for all callers and for one. Fast transfers have a lane besides.
@@ -283,7 +278,8 @@ impl Edge {
 
     /// A caller whose proof has been checked, in the session that suits the request.
     pub(crate) async fn caller(&self, identity: &Identity, work: Work) -> Result<Arc<Visitor>> {
-        let (has_slot, has_room, is_early) = {
+        let mut counts = Counts::default();
+        let is_opening = {
             let mut all = self.sessions.lock();
             if let Some(slot) = all.get_mut(&identity.token)
                 && let Some(visitor) = slot.visitor.get()
@@ -291,17 +287,17 @@ impl Edge {
                 slot.used = Instant::now();
                 return Ok(Arc::clone(visitor));
             }
-            let own = all.values().filter(|slot| slot.user == identity.id).count();
-            (
-                all.contains_key(&identity.token),
-                all.len() < SESSIONS_MAX && own < SESSIONS_OF_ONE_MAX,
-                all.len() < self.early_sessions.load(Ordering::Relaxed),
-            )
+            counts.sessions = all.len();
+            counts.sessions_of_user = all.values().filter(|slot| slot.user == identity.id).count();
+            all.contains_key(&identity.token)
         };
-        let is_early = is_early && self.accounts.lock().len() <= EARLY_CALLERS_MAX;
-        // Busy users take no session from each other: that would open one for each request.
-        let (is_busy, room) = self.account(identity.id, |it| (it.requests >= BUSY_REQUESTS, Arc::clone(&it.room)));
-        if (identity.is_anonymous() || work == Work::Copy || ((is_busy || is_early) && has_room && !has_slot))
+        counts.callers = self.accounts.lock().len();
+        let room = self.account(identity.id, |account| {
+            counts.requests_of_user = account.requests;
+            Arc::clone(&account.room)
+        });
+        let is_earned = !is_opening && counts.earn_session(self.early_sessions.load(Ordering::Relaxed));
+        if (identity.is_anonymous() || work == Work::Copy || is_earned)
             && let Ok(own) = self.visitor(identity).await
         {
             return Ok(own);
