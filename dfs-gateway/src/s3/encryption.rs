@@ -198,6 +198,7 @@ pub(super) async fn set_default(bucket: &Bucket, wanted: Option<&ServerSideEncry
 }
 
 pub(super) async fn default(bucket: &Bucket) -> S3Result<ServerSideEncryptionConfiguration> {
+    super::buckets::readable(bucket).await?;
     let (kind, kms_master_key_id) = match stored_default(bucket).await? {
         Some(Encryption::Kms(id)) => ("aws:kms", Some(id)),
         Some(_) => ("AES256", None),

@@ -287,7 +287,7 @@ impl S3 for Operations {
         request: S3Request<dto::GetPublicAccessBlockInput>,
     ) -> Answer<dto::GetPublicAccessBlockOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        let stored = settings::setting(bucket.client(), bucket.inode, PUBLIC_ACCESS_BLOCK).await?;
+        let stored = settings::shown(&bucket, PUBLIC_ACCESS_BLOCK).await?;
         Ok(S3Response::new(dto::GetPublicAccessBlockOutput {
             public_access_block_configuration: Some(
                 stored.ok_or_else(|| error::not_set("NoSuchPublicAccessBlockConfiguration"))?,
@@ -342,7 +342,7 @@ impl S3 for Operations {
 
     async fn get_bucket_cors(&self, request: S3Request<dto::GetBucketCorsInput>) -> Answer<dto::GetBucketCorsOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        let rules = settings::setting(bucket.client(), bucket.inode, CORS)
+        let rules = settings::shown(&bucket, CORS)
             .await?
             .ok_or_else(|| s3_error!(NoSuchCORSConfiguration))?;
         Ok(S3Response::new(dto::GetBucketCorsOutput {
@@ -378,7 +378,7 @@ impl S3 for Operations {
         request: S3Request<dto::GetBucketTaggingInput>,
     ) -> Answer<dto::GetBucketTaggingOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        let tags = settings::setting(bucket.client(), bucket.inode, TAGS)
+        let tags = settings::shown(&bucket, TAGS)
             .await?
             .ok_or_else(|| s3_error!(NoSuchTagSet))?;
         Ok(S3Response::new(dto::GetBucketTaggingOutput {

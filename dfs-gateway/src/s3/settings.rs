@@ -8,6 +8,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::bucket::{Bucket, set_xattr};
+use super::buckets;
 use super::error::OrS3;
 
 pub(super) const CORS: &[u8] = b"user.s3.cors";
@@ -22,6 +23,12 @@ pub(super) async fn setting<T: DeserializeOwned>(client: &Client, bucket: InodeI
         Err(error) if error.code == ErrorCode::NoAttribute => Ok(None),
         bytes => Ok(serde_json::from_slice(&bytes.or_s3()?).ok()),
     }
+}
+
+/// For the caller to see. A session's caches would tell anybody that a bucket has no settings.
+pub(super) async fn shown<T: DeserializeOwned>(bucket: &Bucket, name: &[u8]) -> S3Result<Option<T>> {
+    buckets::readable(bucket).await?;
+    setting(bucket.client(), bucket.inode, name).await
 }
 
 /// `None` removes it.

@@ -18,6 +18,7 @@ use s3s::dto::StreamingBlob;
 use tokio::sync::{mpsc, oneshot};
 
 use super::customer::Cipher;
+use super::record::may_read;
 use super::transfer::{CALLER, Digester, TRANSFER_BYTES};
 use crate::edge::Visitor;
 use crate::edge::pace::{Pace, in_turn};
@@ -48,7 +49,7 @@ enum Backing {
 pub(super) struct Source {
     visitor: Arc<Visitor>,
     backing: Backing,
-    /// When the caller was last known to be enabled, and its credential to be valid.
+    /// When the caller was last known to have the right to read it.
     checked: Mutex<Instant>,
     pub(super) attributes: Attributes,
     /// Decrypts what is read.
@@ -118,10 +119,20 @@ impl Source {
             return Ok(());
         }
         *self.checked.lock() = Instant::now();
-        // Like an open file, a download outlives its name and its permission bits.
-        match self.visitor.client.attributes(self.attributes.inode).await {
-            Err(error) if error.code == ErrorCode::Unauthorized => Err(error),
-            _ => Ok(()),
+        let (inode, uid) = (self.attributes.inode, self.visitor.identity.uid);
+        // As with an open file, bits do not limit the owner. Others without rights get no key.
+        let has_key = |it: &Attributes| it.file.as_ref().is_some_and(|file| !file.key.bytes.is_empty());
+        let denial = match self.visitor.client.attributes(inode).await {
+            Ok(found) if may_read(&found) || (found.uid == uid && has_key(&found)) => return Ok(()),
+            Ok(_) => ErrorCode::AccessDenied.into(),
+            Err(error) if error.code == ErrorCode::AccessDenied => error,
+            Err(error) if error.code == ErrorCode::Unauthorized => return Err(error),
+            Err(_) => return Ok(()),
+        };
+        // Grants go by path, so every file that was replaced or removed would be refused.
+        match self.visitor.host.attributes(inode).await {
+            Ok(found) if found.nlink == 0 => Ok(()),
+            _ => Err(denial),
         }
     }
 

@@ -48,3 +48,8 @@ fn lifecycle_rules_expire_objects_and_uploads() {
 fn many_users_share_a_session_and_keep_their_own_rights() {
     script(&DevCluster::up(), "gateway/many-users");
 }
+
+#[test]
+fn a_caller_without_rights_learns_no_settings_and_keeps_no_download() {
+    script(&DevCluster::up(), "gateway/withdrawn");
+}
