@@ -116,6 +116,13 @@ impl Roster {
             .iter()
             .filter(|(_, group)| group.standing != Standing::Removed)
     }
+
+    /// The group that has or had this gid, unless it is the user's own, with the same name.
+    #[must_use]
+    pub fn foreign_group(&self, user: &PrincipalName, gid: u32) -> Option<&PrincipalName> {
+        let found = self.groups.iter().find(|(_, group)| group.gid == gid);
+        found.map(|(name, _)| name).filter(|&name| name != user)
+    }
 }
 
 /// All principals in the order in which they were added, with those that were removed.

@@ -19,18 +19,31 @@ pub struct CertRevocation {
     pub name: String,
 }
 
-pub(crate) async fn revoke(admin: &Admin, CertRevocation { name: text }: &CertRevocation) -> Outcome<Receipt> {
-    let loaded = admin.loaded()?;
-    let client = admin.client().await?;
-    let name = match (text.parse::<NodeName>(), text.parse::<PrincipalName>()) {
-        (Ok(name), _) => name,
-        (_, Ok(user)) => crate::names::find_user(&client, &user).await?.id.into(),
+/// A user may be called like a certificate. Then a prefix must say which is meant. Also returns the
+/// text without that prefix.
+async fn member_named<'a>(client: &AdminClient, typed: &'a str) -> Outcome<(NodeName, &'a str)> {
+    let (kind, text) = typed.split_once(':').unwrap_or(("", typed));
+    let name = match (kind, text.parse::<NodeName>(), text.parse::<PrincipalName>()) {
+        ("", Ok(_), Ok(user)) if client.principal_named(&user).await?.present().next().is_some() => {
+            return Err(Failure::usage(format!(
+                "{text} is a user and a certificate's name; say which: user:{text} or cert:{text}"
+            )));
+        }
+        ("" | "cert", Ok(name), _) => name,
+        ("" | "user", _, Ok(user)) => crate::names::find_user(client, &user).await?.id.into(),
         _ => {
             return Err(Failure::usage(format!(
-                "{text:?} is neither a user nor a name such as client-2"
+                "{typed:?} is neither a user nor a name such as client-2"
             )));
         }
     };
+    Ok((name, text))
+}
+
+pub(crate) async fn revoke(admin: &Admin, CertRevocation { name: text }: &CertRevocation) -> Outcome<Receipt> {
+    let loaded = admin.loaded()?;
+    let client = admin.client().await?;
+    let (name, text) = member_named(&client, text).await?;
     client.revoke(name).await.map_err(Failure::plain)?;
     report::step(&format!(
         "The certificates of {text} are revoked, and their mounts have ended."

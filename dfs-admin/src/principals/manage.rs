@@ -262,6 +262,11 @@ pub(crate) async fn add(
     if is.uid.is_some() {
         warn_of_shared_uid(&client, &user).await;
     }
+    if let Some(group) = roster.foreign_group(name, uid).filter(|_| is.gid.is_none()) {
+        report::note(&format!(
+            "{name} is in the group {group}, whose gid is {uid} too; --gid names another"
+        ));
+    }
     let id = id.ok_or_else(|| Failure::new(format!("{name} has got no number")))?;
     let principal = Principal {
         id,

@@ -51,6 +51,8 @@ pub enum ImportRefusal {
     Invalid,
     #[display("no uid is free; name one")]
     NoFreeUid,
+    #[display("its uid is the gid of a group, which it would join; give it a gid")]
+    UidOfGroup,
 }
 
 /// Users that are neither added nor refused were there already.

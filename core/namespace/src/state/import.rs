@@ -74,6 +74,9 @@ impl<S: Store> Applier<'_, S> {
         let Some(uid) = uid else {
             return Ok(Err(ImportRefusal::NoFreeUid));
         };
+        if wanted.gid.is_none() && roster.foreign_group(&wanted.name, uid).is_some() {
+            return Ok(Err(ImportRefusal::UidOfGroup));
+        }
         let user = User {
             name: wanted.name.clone(),
             roles: wanted.roles.clone().unwrap_or_default(),

@@ -11,7 +11,7 @@ use dfs_common::{
 };
 
 use super::machine::State;
-use super::people::{acting, enabled, find_user};
+use super::people::{acting, enabled, find_user, profile};
 use super::refusal::Refusal;
 use super::rows::{PAGE_ROWS, SessionRow};
 use super::token_index::{self, FOR_EVER};
@@ -397,7 +397,7 @@ impl<S: Store> State<S> {
         Ok(infos)
     }
 
-    /// `None`: it is gone, or is an S3 key.
+    /// `None`: it or its user is gone, or it is an S3 key.
     pub(super) fn token_info(&self, id: TokenId) -> Result<Option<TokenInfo>, StoreError> {
         let name = |id| {
             let _cache = self.cache.read();
@@ -409,6 +409,9 @@ impl<S: Store> State<S> {
         let Some(token) = self.token(id)?.filter(|_| proof != Some(Proof::S3Key)) else {
             return Ok(None);
         };
+        if self.is_removed(token.user)? {
+            return Ok(None);
+        }
         Ok(Some(TokenInfo {
             id,
             token,
@@ -416,6 +419,11 @@ impl<S: Store> State<S> {
             holder: name(token.holder)?,
             path: self.path_of(token.inode)?,
         }))
+    }
+
+    fn is_removed(&self, user: UserId) -> Result<bool, StoreError> {
+        let _cache = self.cache.read();
+        Ok(profile(&self.store, user)?.is_removed)
     }
 
     /// The path of a directory, as people write it.

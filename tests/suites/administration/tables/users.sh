@@ -46,4 +46,24 @@ dfs user remove second > /dev/null
 says 'heir owns all files and buckets of second' dfs user add heir --uid "$next"
 says 'first owns all files and buckets of cy' dfs user set first --uid 7000
 is "$(dfs user add alone --uid 7001 2>&1 > /dev/null)" ''
+
+# A gid is the uid by default, but that puts nobody into another's group unnoticed.
+dfs group add lab --gid 7100 > /dev/null; dfs group add own --gid 7101 > /dev/null; dfs group add crew --gid 7102 > /dev/null
+printf 'name,uid,gid\nguest,7100,\nown,7101,\nstated,7102,7103\n' > clash.csv
+fails 'line 2: guest: its uid is the gid of a group' dfs user import clash.csv
+is "$(names --group lab; names --group own; names --group crew; names --search stated)" $'own\nstated'
+says 'guest is in the group lab' dfs user add guest --uid 7100
+
+# A removed user's tokens leave the list.
+dfs s3 token --as guest > /dev/null; says guest dfs token list
+dfs user remove guest > /dev/null
+is "$(dfs token list -o json | jq length)" 0
+
+# A user may have the name of the host's certificate.
+dfs user add client-1 > /dev/null
+fails 'user:client-1 or cert:client-1' dfs cert revoke client-1
+dfs cert revoke user:client-1 > /dev/null
+echo mounted > "$M/still"; sync "$M/still"
+dfs user add client-77 > /dev/null; dfs cert revoke cert:client-77 > /dev/null
+says client-77 dfs cert status
 says 'no users found' dfs user list --search nobody
