@@ -481,6 +481,11 @@ impl NamespaceCache {
         Some((DirectoryLease(known.number), known.attributes.as_ref()?))
     }
 
+    pub(crate) fn is_listed(&self, inode: InodeId) -> bool {
+        let known = self.known.peek(&inode);
+        known.is_some_and(|known| self.listings.has((inode, known.number)))
+    }
+
     pub(crate) fn has_attributes(&self, inode: InodeId) -> bool {
         self.known.peek(&inode).is_some_and(|known| known.attributes.is_some())
     }

@@ -87,6 +87,10 @@ impl Listings {
         }
     }
 
+    pub(crate) fn has(&self, (directory, number): (InodeId, u64)) -> bool {
+        self.listings.peek(&directory).is_some_and(|it| it.number == number)
+    }
+
     /// Some entries after `cookie`, and whether these are all.
     pub(crate) fn page(
         &mut self,

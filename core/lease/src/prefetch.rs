@@ -6,7 +6,9 @@
 //!   requests have cost about as much. So guessing at most doubles the cost.
 //! - If it has looked up several files in each of its last directories, the next small one is
 //!   fetched from its first lookup on.
+//! - If it lists a whole tree, the next small directories are listed along with each.
 
+mod descent;
 mod listed;
 mod scan;
 #[cfg(test)]
@@ -23,6 +25,7 @@ use lru::LruCache;
 
 use crate::cache::{DirectoryLease, NamespaceCache};
 use crate::listings::Page;
+use descent::Descent;
 use listed::ListedNames;
 use scan::Scan;
 
@@ -42,6 +45,9 @@ const WALKING: RangeInclusive<u8> = 4..=16;
 
 /// Entries of a directory that is fetched at once during a walk. With fewer, that saves no request.
 const WALKED_ENTRIES: RangeInclusive<u64> = 3..=64;
+
+/// Entries of the directories that are listed along with another, whose listing waits for them.
+const LISTED_TOGETHER: u64 = 256;
 
 /// A larger directory would push too much out of the cache.
 const ENTRIES_MAX: u64 = 1 << 15;
@@ -128,6 +134,7 @@ pub struct Prefetcher {
     /// A change of attributes names only an inode, but files are held by their names.
     places: LruCache<InodeId, (InodeId, ValidName)>,
     scan: Scan,
+    descent: Descent,
     /// See [`WALKING`].
     walk_credit: u8,
 }
@@ -139,6 +146,7 @@ impl Default for Prefetcher {
             names: 0,
             places: LruCache::new(PLACES),
             scan: Scan::default(),
+            descent: Descent::default(),
             walk_credit: 0,
         }
     }
@@ -173,8 +181,24 @@ impl Prefetcher {
         self.names -= self.directories.pop_lru().map_or(0, |(_, oldest)| oldest.listed.len());
     }
 
-    /// A listing has shown these names.
+    /// A program's listing has shown these names.
     pub fn listed<'a>(
+        &mut self,
+        inode: InodeId,
+        page: Page<impl IntoIterator<Item = (&'a ValidName, InodeId, FileKind)>>,
+    ) {
+        let (cookie, is_last, mut subdirectories) = (page.cookie, page.is_last, Vec::new());
+        let names = page.names.into_iter().inspect(|&(_, entry, kind)| {
+            subdirectories.extend((kind == FileKind::Directory).then_some(entry));
+        });
+        self.note_names(inode, Page { cookie, names, is_last });
+        if cookie == 0 {
+            self.descent.enter(inode);
+        }
+        self.descent.found(inode, &subdirectories);
+    }
+
+    fn note_names<'a>(
         &mut self,
         inode: InodeId,
         page: Page<impl IntoIterator<Item = (&'a ValidName, InodeId, FileKind)>>,
@@ -269,6 +293,26 @@ impl Prefetcher {
         (!names.is_empty()).then_some(NamespaceRead::ReadEntries { inode, names })
     }
 
+    /// A program begins a listing that is not cached. Returns other listings to send along.
+    pub fn listed_with(
+        &self,
+        directory: InodeId,
+        cache: &NamespaceCache,
+        is_held: impl Fn(InodeId) -> bool,
+    ) -> Vec<NamespaceRead> {
+        let (mut room, most) = (LISTED_TOGETHER, *WALKED_ENTRIES.end());
+        let listing = |inode| {
+            // With the lease on a directory, no other mount holds it.
+            let (_, found) = cache.directory(inode)?;
+            let may_search = found.rights.is_none_or(|rights| rights.execute);
+            let is_wanted = may_list(found) && may_search && !is_held(inode) && !cache.is_listed(inode);
+            room = room.checked_sub(Some(count_entries(found)).filter(|&it| is_wanted && it <= most)?)?;
+            let (cookie, limit) = (0, most as u32);
+            Some(NamespaceRead::ReadDirectory { inode, cookie, limit })
+        };
+        self.descent.after(directory).filter_map(listing).collect()
+    }
+
     /// The leader has answered a lookup, and the question that went along with it.
     pub fn answered(
         &mut self,
@@ -301,7 +345,7 @@ impl Prefetcher {
                 names: names.iter().map(|entry| (&entry.name, entry.inode, entry.kind)),
                 is_last: *end,
             };
-            self.listed(*parent, page);
+            self.note_names(*parent, page);
             let next = names.last().filter(|_| !end).map(|last| last.cookie);
             if let sweep @ Sweep::Listing { .. } = &mut self.directory(*parent).reading_under(lease).sweep {
                 *sweep = next.map_or(Sweep::Fetching(0), |cookie| Sweep::Listing { cookie, due: 0 });

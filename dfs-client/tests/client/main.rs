@@ -25,3 +25,4 @@ mod prefetch;
 mod sharing;
 mod silent_logs;
 mod two_mounts;
+mod walks;

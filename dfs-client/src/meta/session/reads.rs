@@ -119,20 +119,22 @@ impl Session {
         Ok(answers)
     }
 
-    /// Returns a question about more entries if a program looks at many in one directory. The
-    /// answer will be cached.
-    fn look_ahead(&self, reads: &[NamespaceRead]) -> Option<NamespaceRead> {
-        let [NamespaceRead::Lookup { parent, name }] = reads else {
-            return None;
-        };
+    /// Returns further questions if a program looks at many entries or directories. The answers
+    /// will be cached.
+    fn look_ahead(&self, reads: &[NamespaceRead]) -> Vec<NamespaceRead> {
         if self.ahead.is_paused() {
-            return None;
+            return Vec::new();
         }
         let (mut prefetcher, leases) = (self.prefetcher.lock(), self.leases.inner.lock());
-        let is_held = |inode| self.ahead.is_held(inode);
-        prefetcher
-            .along_with((*parent, name), &leases.cache, is_held)
-            .filter(|_| leases.cache.is_on())
+        let (cache, is_held) = (&leases.cache, |inode| self.ahead.is_held(inode));
+        let more = match reads {
+            [NamespaceRead::Lookup { parent, name }] => {
+                Vec::from_iter(prefetcher.along_with((*parent, name), cache, is_held))
+            }
+            [NamespaceRead::ReadDirectory { inode, cookie: 0, .. }] => prefetcher.listed_with(*inode, cache, is_held),
+            _ => Vec::new(),
+        };
+        if cache.is_on() { more } else { Vec::new() }
     }
 
     /// The names in a directory after `cookie`, and whether there are no more.
