@@ -25,7 +25,7 @@ use tokio::time::Instant;
 use crate::admin::{AdminClient, ChunkPlace, mismatch};
 use crate::chunks::StoredData;
 use crate::data::inline::open_inline;
-use crate::data::reader::open;
+use crate::data::unseal::open;
 use crate::keys::Keys;
 
 /// Blocks per read.

@@ -79,6 +79,27 @@ impl Aead {
         }
     }
 
+    /// If it does not open, `data` contains nothing useful.
+    pub(crate) fn open_in_place(
+        &self,
+        nonce: &[u8],
+        aad: &[u8],
+        tag: &[u8],
+        data: &mut [u8],
+    ) -> std::result::Result<(), DoesNotOpen> {
+        let nonce: [u8; NONCE_SIZE_BYTES] = nonce.try_into().map_err(|_| DoesNotOpen)?;
+        let tag: [u8; TAG_SIZE_BYTES] = tag.try_into().map_err(|_| DoesNotOpen)?;
+        let has_opened = match self {
+            Self::AwsLc(key) => key
+                .open_in_place_separate_tag(Nonce::assume_unique_for_key(nonce), Aad::from(aad), &tag, data)
+                .is_ok(),
+            Self::AesGcm(key) => key
+                .decrypt_inout_detached(&nonce.into(), aad, data.into(), &tag.into())
+                .is_ok(),
+        };
+        has_opened.then_some(()).ok_or(DoesNotOpen)
+    }
+
     /// Returns a random nonce, the encrypted key and the tag.
     pub(crate) fn seal_key(&self, aad: &[u8], key: &[u8; KEY_SIZE_BYTES]) -> Result<Vec<u8>> {
         let mut nonce = [0; NONCE_SIZE_BYTES];

@@ -156,6 +156,36 @@ impl BlockCipher {
         Ok(())
     }
 
+    /// Opens a run of whole blocks where it is, and returns how many bytes its seals take before
+    /// the plaintext.
+    ///
+    /// # Errors
+    /// As for [`BlockCipher::open`]. `payload` then contains nothing useful.
+    pub fn open_in_place(
+        &self,
+        chunk: ChunkIndex,
+        first: BlockIndex,
+        blocks: u32,
+        payload: &mut [u8],
+    ) -> Result<usize> {
+        let (expected, actual) = (blocks as usize * (SEAL_SIZE_BYTES + BLOCK_SIZE_BYTES), payload.len());
+        if actual != expected {
+            return Err(CryptoError::WrongLength { expected, actual });
+        }
+        let (seals, data) = payload.split_at_mut(blocks as usize * SEAL_SIZE_BYTES);
+        let sealed = seals
+            .chunks_exact(SEAL_SIZE_BYTES)
+            .zip(data.chunks_mut(BLOCK_SIZE_BYTES));
+        for (at, (seal, bytes)) in (0..).zip(sealed) {
+            let block = BlockIndex(first.0.saturating_add(at));
+            let (nonce, tag) = seal.split_at(NONCE_SIZE_BYTES);
+            self.aead
+                .open_in_place(nonce, &self.aad(chunk, block), tag, bytes)
+                .map_err(|_| CryptoError::BlockDoesNotOpen { chunk, block })?;
+        }
+        Ok(seals.len())
+    }
+
     fn aad(&self, chunk: ChunkIndex, block: BlockIndex) -> [u8; AAD_SIZE_BYTES] {
         let mut aad = self.aad;
         aad[32..36].copy_from_slice(&chunk.0.to_le_bytes());
@@ -230,6 +260,25 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn blocks_open_in_place_unless_they_are_moved_cut_or_changed(seed: u8, flip in 0_usize..3 * 4_124) {
+            for cipher in CipherLibrary::ALL.map(cipher) {
+                let plain: Vec<u8> = (0..3 * 4_096_u32).map(|at| (at / 7) as u8 ^ seed).collect();
+                let mut sealed = Vec::new();
+                cipher.seal(ChunkIndex(1), BlockIndex(2), &plain, &NonceSource::default(), &mut sealed).unwrap();
+                let open = |chunk, first, mut bytes: Vec<u8>| {
+                    let seals = cipher.open_in_place(ChunkIndex(chunk), BlockIndex(first), 3, &mut bytes).ok()?;
+                    Some(bytes.split_off(seals))
+                };
+                prop_assert_eq!(open(1, 2, sealed.clone()), Some(plain));
+                prop_assert_eq!(open(0, 2, sealed.clone()), None);
+                prop_assert_eq!(open(1, 3, sealed.clone()), None);
+                prop_assert_eq!(open(1, 2, sealed[..flip].to_vec()), None);
+                sealed[flip] ^= 1;
+                prop_assert_eq!(open(1, 2, sealed), None);
+            }
+        }
+
         #[test]
         fn blocks_open_only_in_their_place(length in 1_usize..9000, flip in 0_usize..9000, at in (0_u32..3, 0_u32..3)) {
             for library in CipherLibrary::ALL {

@@ -4,6 +4,7 @@
 //! for the version. The answer stays true while a lease keeps other mounts from writing and this
 //! one does not write. The file's attributes would not do: a writer can die before it reports.
 
+use bytes::BytesMut;
 use dfs_common::units::{BLOCK_SIZE_BYTES, MAX_IO_SIZE_BYTES};
 use dfs_common::wire::namespace::Attributes;
 use dfs_common::wire::storage::BlockRun;
@@ -11,7 +12,7 @@ use dfs_common::{BlockIndex, ChainId, ChunkId, Result};
 use dfs_metrics::Count;
 use tokio::time::Instant;
 
-use super::reader::open;
+use super::unseal::open;
 use crate::chunks::MemberBlocks;
 use crate::disk_cache::{DiskCache, Piece};
 use crate::mount::Mount;
@@ -67,7 +68,7 @@ impl Mount {
         place: (ChainId, ChunkId),
         blocks: (BlockIndex, u32),
         deadline: Instant,
-    ) -> Result<Option<(Vec<BlockRun>, Vec<u8>)>> {
+    ) -> Result<Option<(Vec<BlockRun>, BytesMut)>> {
         let (chunk, id) = (place.1, DiskCache::id(cache.cluster, place.1, blocks.0));
         if let Some(piece) = cache.disk.get(id).await {
             let known = cache.versions.lock().get(&chunk).copied();
@@ -116,12 +117,12 @@ impl Mount {
         place: (ChainId, ChunkId),
         (first, blocks): (BlockIndex, u32),
         deadline: Instant,
-    ) -> Result<(Vec<BlockRun>, Vec<u8>)> {
+    ) -> Result<(Vec<BlockRun>, BytesMut)> {
         let direct = || self.open_blocks(file.reading(), place.0, place.1, (first, blocks), deadline);
         let Some(cache) = self.cache.get().filter(|_| file.inode.snapshot().is_none()) else {
             return direct().await;
         };
-        let (wanted, mut runs, mut plain) = (first.0..first.0 + blocks, Vec::new(), Vec::new());
+        let (wanted, mut runs, mut plain) = (first.0..first.0 + blocks, Vec::new(), BytesMut::new());
         for start in (first.0 / PIECE_BLOCKS * PIECE_BLOCKS..wanted.end).step_by(PIECE_BLOCKS as usize) {
             let count = PIECE_BLOCKS.min(file.layout.blocks_per_chunk() - start);
             let piece = Box::pin(self.piece((cache, file), place, (BlockIndex(start), count), deadline));

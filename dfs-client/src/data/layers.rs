@@ -57,15 +57,15 @@ impl Mount {
                     span.length_bytes.div_ceil(BLOCK as u32),
                 );
                 let chunk = ChunkId::new(stored.data, span.index);
-                let (runs, mut plain) = self.open_blocks(reading, chain, chunk, blocks, deadline).await?;
+                let (runs, plain) = self.open_blocks(reading, chain, chunk, blocks, deadline).await?;
                 let start = layout.block_start(span.index, blocks.0);
                 for hole in holes_between(&layout, span.index, &runs, start..start + plain.len() as u64).as_slice() {
                     holes.insert(hole.clone());
                 }
                 if all.is_empty() {
-                    all = plain;
+                    all = plain.into();
                 } else {
-                    all.append(&mut plain);
+                    all.extend_from_slice(&plain);
                 }
             }
             Ok((all, holes))

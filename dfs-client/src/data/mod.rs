@@ -24,5 +24,6 @@ pub(crate) mod share;
 mod small;
 mod sync_all;
 pub(crate) mod truncate;
+pub(crate) mod unseal;
 pub(crate) mod waiting;
 pub(crate) mod writer;

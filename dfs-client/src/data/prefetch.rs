@@ -48,7 +48,7 @@ impl Mount {
                 let mount = Arc::clone(self);
                 let file = Arc::clone(file);
                 let size = SEGMENT_SIZE_BYTES.min(length - start);
-                let fetch = async move { mount.fetch(&file, start, size, mount.deadline()).await.map(Bytes::from) };
+                let fetch = async move { mount.fetch(&file, start, size, mount.deadline()).await };
                 self.prefetched.add((id, calm), size, fetch);
             }
             return None;

@@ -10,11 +10,10 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes, BytesMut};
 use dfs_common::units::{BLOCK_SIZE_BYTES, MAX_IO_SIZE_BYTES};
 use dfs_common::wire::storage::BlockRun;
-use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, Error, ErrorCode, Result, StorageId};
-use dfs_crypto::block::BlockCipher;
+use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, ErrorCode, Result, StorageId};
 use dfs_file::dirty::covers;
 use dfs_file::read_call::{ReadCall, ReadPlan, ReadStep};
 use dfs_file::window::SEGMENT_SIZE_BYTES;
@@ -27,6 +26,7 @@ use tokio::time::Instant;
 
 use super::layers::holes_between;
 use super::truncate::LIVE_WRITER;
+use super::unseal::{open, open_received};
 use crate::mount::read_ahead::{SEGMENT_AGE, Segment, SegmentReceiver, fetched};
 use crate::mount::reason::Reason;
 use crate::mount::state::{FileState, Reading};
@@ -145,7 +145,7 @@ impl Mount {
             // and that may still be lost. The length counts buffered writes, so it was taken first.
             self.drain(file, deadline).await?;
             let size = size.min(file.length().saturating_sub(offset));
-            return self.fetch(file, offset, size, deadline).await.map(Bytes::from);
+            return self.fetch(file, offset, size, deadline).await;
         }
         if covers(pieces, offset, size) {
             return Ok(overlay(vec![0; size as usize], offset, pieces));
@@ -162,7 +162,7 @@ impl Mount {
         let (size, length) = (plan.size_bytes, plan.length_bytes);
         let file = &handle.file;
         if handle.ahead.lock().is_off {
-            return self.fetch(file, offset, size, deadline).await.map(Bytes::from);
+            return self.fetch(file, offset, size, deadline).await;
         }
         let wanted = self.look_ahead(handle, offset, size, length, plan.generation);
         let Some(wanted) = wanted else {
@@ -171,7 +171,7 @@ impl Mount {
                 return Ok(bytes);
             }
             Count::ReadAheadMisses.add(1);
-            return self.fetch(file, offset, size, deadline).await.map(Bytes::from);
+            return self.fetch(file, offset, size, deadline).await;
         };
         let mut out = Vec::new();
         let mut at = offset;
@@ -197,7 +197,7 @@ impl Mount {
             match part {
                 Some(bytes) if at == offset && upto == end => return Ok(bytes.slice(range)),
                 Some(bytes) => out.extend_from_slice(&bytes[range]),
-                None => out.extend(self.fetch(file, at, upto - at, deadline).await?),
+                None => out.extend_from_slice(&self.fetch(file, at, upto - at, deadline).await?),
             }
             at = upto;
         }
@@ -251,7 +251,7 @@ impl Mount {
                 tokio::select! {
                     biased;
                     fetched = mount.fetch(&file, start, size, deadline) => {
-                        sender.send_replace(Some(fetched.map(Bytes::from)));
+                        sender.send_replace(Some(fetched));
                     }
                     // Nobody needs the segment any more.
                     () = gone => {}
@@ -281,11 +281,11 @@ impl Mount {
         offset: u64,
         size: u64,
         deadline: Instant,
-    ) -> Result<Vec<u8>> {
+    ) -> Result<Bytes> {
         if file.may_be_inline()
             && let Some(bytes) = self.read_inline(file.reading(), (offset, size), deadline).await?
         {
-            return Ok(bytes);
+            return Ok(bytes.into());
         }
         let mut parts = Vec::new();
         for span in file.layout.spans(offset, size) {
@@ -313,7 +313,7 @@ impl Mount {
                 (position, mount.fetch_part(&file, part, deadline).await)
             }));
         }
-        let mut fetched: Vec<Vec<u8>> = vec![Vec::new(); parts.len()];
+        let mut fetched = vec![Bytes::new(); parts.len()];
         while let Some(done) = tasks.join_next().await {
             let (position, bytes) = done.map_err(|error| Reason::TaskDied {
                 whose: "a read's",
@@ -321,10 +321,10 @@ impl Mount {
             })?;
             fetched[position] = bytes?;
         }
-        Ok(fetched.concat())
+        Ok(fetched.concat().into())
     }
 
-    async fn fetch_part(&self, file: &FileState, part: Part, deadline: Instant) -> Result<Vec<u8>> {
+    async fn fetch_part(&self, file: &FileState, part: Part, deadline: Instant) -> Result<Bytes> {
         let room = super::waiting::timeout(deadline, self.in_flight.acquire_many(part.length as u32), || {
             format!("read of inode {}: the requests before it have not finished", file.inode)
         })
@@ -361,10 +361,8 @@ impl Mount {
             file.inner.lock().note_unannounced_data();
         }
         plain.truncate(from + part.length);
-        if from > 0 {
-            plain.drain(..from);
-        }
-        Ok(plain)
+        plain.advance(from);
+        Ok(plain.freeze())
     }
 
     /// Reads one block without padding, and its version: the base of a partially written block.
@@ -435,7 +433,7 @@ impl Mount {
         chunk: ChunkId,
         (first, blocks): (BlockIndex, u32),
         deadline: Instant,
-    ) -> Result<(Vec<BlockRun>, Vec<u8>)> {
+    ) -> Result<(Vec<BlockRun>, BytesMut)> {
         let mut avoid: Vec<StorageId> = Vec::new();
         loop {
             let found = self
@@ -450,7 +448,7 @@ impl Mount {
                 )
                 .await?;
             let node = found.node;
-            match open(reading.cipher, chunk, (first, blocks), &found.runs, &found.payload) {
+            match open_received(reading.cipher, chunk, (first, blocks), &found.runs, found.payload) {
                 Ok(plain) => return Ok((found.runs, plain)),
                 Err(error) => {
                     tracing::warn!(
@@ -466,45 +464,6 @@ impl Mount {
             }
         }
     }
-}
-
-pub(crate) fn open(
-    cipher: &BlockCipher,
-    chunk: ChunkId,
-    (first, blocks): (BlockIndex, u32),
-    runs: &[BlockRun],
-    payload: &[u8],
-) -> Result<Vec<u8>> {
-    let bad = || Error::from(Reason::Garbled);
-    let mut plain = vec![0; blocks as usize * BLOCK_SIZE_BYTES];
-    let mut at = 0_usize;
-    let mut next = u64::from(first.0);
-    let limit = next + u64::from(blocks);
-    for run in runs {
-        let sane = run.blocks > 0
-            && (1..=BLOCK_SIZE_BYTES as u32).contains(&run.last_length_bytes)
-            && u64::from(run.first.0) >= next
-            && u64::from(run.first.0) + u64::from(run.blocks) <= limit;
-        if !sane {
-            return Err(bad());
-        }
-        next = u64::from(run.first.0) + u64::from(run.blocks);
-        let sealed = payload.get(at..at + run.payload_size_bytes()).ok_or_else(bad)?;
-        at += run.payload_size_bytes();
-        let start = (run.first.0 - first.0) as usize * BLOCK_SIZE_BYTES;
-        let target = plain.get_mut(start..start + run.data_size_bytes()).ok_or_else(bad)?;
-        cipher
-            .open(
-                chunk.index,
-                run.first,
-                run.last_length_bytes,
-                run.blocks,
-                sealed,
-                target,
-            )
-            .map_err(Error::from)?;
-    }
-    if at == payload.len() { Ok(plain) } else { Err(bad()) }
 }
 
 fn overlay(mut base: Vec<u8>, offset: u64, pieces: &[(u64, Vec<u8>)]) -> Bytes {
