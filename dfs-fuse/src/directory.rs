@@ -19,6 +19,7 @@ use dfs_common::{Error, ErrorCode, InodeId, Result};
 use fuser::FileHandle;
 use parking_lot::Mutex;
 
+use crate::next_names::NextNames;
 use crate::own_cookies;
 
 /// Entries per answer with attributes. Each costs the kernel several microseconds. It asks for them
@@ -65,6 +66,7 @@ struct Pages {
     /// All names of a directory that this mount had to itself when the listing started.
     own: Option<Page<ListedName>>,
     names: Option<Page<ListedName>>,
+    next: Option<NextNames>,
     entries: Option<Page<DirectoryEntry>>,
 }
 
@@ -276,16 +278,23 @@ impl Directories {
             _ => SEEK_ENTRIES,
         };
         let fetched = Instant::now();
-        let answer = match &pages.own {
-            Some(own) => {
-                let (entries, end) = present(client, inode, own, after, ENTRIES as usize).await?;
-                (entries.iter().map(ListedName::from).collect(), end)
-            }
-            None => client.read_names(inode, after, limit).await.map_err(ends_if_removed)?,
+        let next = pages.next.filter(|it| it.after == after && it.asked.elapsed() < FRESH);
+        let page = if let Some(own) = &pages.own {
+            let (entries, end) = present(client, inode, own, after, ENTRIES as usize).await?;
+            Page::new(after, (entries.iter().map(ListedName::from).collect(), end), fetched)
+        } else if let Some(next) = next
+            && let Some(answer) = next.take().await
+        {
+            Page::new(after, answer, next.asked)
+        } else {
+            let answer = client.read_names(inode, after, limit).await;
+            Page::new(after, answer.map_err(ends_if_removed)?, fetched)
         };
-        let page = Page::new(after, answer, fetched);
         let entries = Arc::clone(&page.entries);
-        self.update(handle, |pages| pages.names = Some(page));
+        let is_fast = pages.own.is_none() && limit == NAMES_MAX as u32;
+        let last = entries.last().filter(|_| is_fast && !page.end);
+        let next = last.map(|last| NextNames::ask(client, inode, last.cookie));
+        self.update(handle, |pages| (pages.names, pages.next) = (Some(page), next));
         Ok(Listing { entries, next: 0 })
     }
 

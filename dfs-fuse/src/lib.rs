@@ -20,6 +20,7 @@ mod locks;
 mod mount;
 pub mod mounts;
 mod moved;
+mod next_names;
 mod notifications;
 mod open_files;
 mod operation;

@@ -74,10 +74,9 @@ impl Listings {
         if listing.number != number || listing.is_whole || last < page.cookie {
             return;
         }
-        let before = listing.entries.len();
-        listing
-            .entries
-            .extend(page.names.into_iter().filter(|entry| entry.cookie > last));
+        let (before, names) = (listing.entries.len(), page.names.into_iter());
+        listing.entries.reserve(names.size_hint().0);
+        listing.entries.extend(names.filter(|entry| entry.cookie > last));
         listing.is_whole = page.is_last;
         self.entries += listing.entries.len() - before;
         while self.entries > ENTRIES

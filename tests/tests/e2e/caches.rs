@@ -286,3 +286,27 @@ fn a_large_directory_is_listed_as_it_is() {
         assert!(names(here) == expected, "after round {round}, where it was made");
     }
 }
+
+#[test]
+fn a_listing_that_has_paused_does_not_go_on_with_names_that_were_fetched_ahead() {
+    let mut cluster = DevCluster::up();
+    let [here, there] = [cluster.mount.clone(), cluster.mount_again()].map(|mount| mount.join("dir"));
+    fs::create_dir(&here).unwrap();
+    for number in 0..10_000 {
+        File::create(here.join(format!("f{number:05}"))).unwrap();
+    }
+    let names = || fs::read_dir(&there).unwrap().map(|entry| entry.unwrap().file_name());
+    let mut expected: Vec<_> = names().collect();
+    assert_eq!(expected.len(), 10_000);
+    // A listing has 64 entries with attributes, and then pages of 4,096 names.
+    for read in [100, 64 + 4_096, 64 + 2 * 4_096] {
+        let mut listing = names();
+        let mut found: Vec<_> = listing.by_ref().take(read).collect();
+        for name in [expected.remove(read + 1_500), expected.pop().unwrap()] {
+            fs::remove_file(here.join(name)).unwrap();
+        }
+        thread::sleep(Duration::from_millis(200));
+        found.extend(listing);
+        assert!(found == expected, "after a pause at {read}");
+    }
+}
