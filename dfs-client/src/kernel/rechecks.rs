@@ -81,6 +81,12 @@ impl Kernel {
         }
     }
 
+    /// The kernel checks no rights when it reads its pages for an open file.
+    fn has_forbidden_pages(file: &FileState) -> bool {
+        let inner = file.inner.lock();
+        inner.watch().has_pages() && inner.attributes().rights.is_some_and(|rights| !rights.read)
+    }
+
     async fn recheck(&self, mount: &Mount, file: &Arc<FileState>) {
         let lapses = mount.lapses.load(Ordering::Acquire);
         if !mount.hears_of_changes(file) {
@@ -97,7 +103,9 @@ impl Kernel {
             let others = inner.history(file.session).others;
             (others, inner.length(), others != inner.watch().length_as_of)
         };
-        if is_changed || Self::has_outdated_pages(file) {
+        if Self::has_forbidden_pages(file) {
+            self.refresh_kernel(file, Some(length)).await;
+        } else if is_changed || Self::has_outdated_pages(file) {
             self.refresh_outdated(file, length).await;
         }
         let mut inner = file.inner.lock();

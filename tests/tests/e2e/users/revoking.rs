@@ -1,7 +1,7 @@
 //! Whoever is disabled or revoked is refused within a second.
 
 use std::fs;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::time::{Duration, Instant};
 
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update};
@@ -11,7 +11,7 @@ use dfs_crypto::CertificateAuthority;
 use dfs_tests::{DevCluster, dfs};
 
 use super::hostile::{Hostile, data_of, is_refusal};
-use super::refused;
+use super::{admin, mode, refused, soon};
 
 #[test]
 fn a_disabled_user_is_refused_everywhere_within_a_second() {
@@ -153,4 +153,40 @@ fn a_disabled_users_mount_fails_at_once_and_comes_back() {
         assert!(Instant::now() < until, "it does not come back");
         std::thread::sleep(Duration::from_millis(50));
     }
+}
+
+#[test]
+fn a_stricter_mode_ends_reads_from_the_pages_that_the_kernel_has() {
+    let mut cluster = DevCluster::up();
+    let shared = cluster.mount.join("shared");
+    fs::write(&shared, vec![7; 1 << 20]).unwrap();
+    let credentials = cluster.add_user("alice", &[]);
+    let mount = cluster.mount_as(&credentials);
+    // By then no report of the write is left that would make the mount drop the pages anyway.
+    std::thread::sleep(Duration::from_secs(4));
+    let file = fs::File::open(mount.join("shared")).unwrap();
+    let read = || file.read_exact_at(&mut [0; 4_096], 0);
+    read().unwrap();
+    mode(&shared, 0o600);
+    soon("a refusal", || refused(read()));
+    mode(&shared, 0o644);
+    soon("the content", || read().is_ok());
+}
+
+#[test]
+fn a_refusal_in_a_snapshot_is_recorded_with_a_path() {
+    let mut cluster = DevCluster::up();
+    let volume = cluster.mount.join("v");
+    admin(&cluster, &format!("volume create {} --bytes 1G", volume.display()));
+    fs::create_dir(volume.join("closed")).unwrap();
+    mode(&volume.join("closed"), 0o700);
+    admin(&cluster, &format!("snapshot create {} --name s", volume.display()));
+    let credentials = cluster.add_user("alice", &[]);
+    let mount = cluster.mount_as(&credentials);
+    assert!(refused(fs::metadata(mount.join("v/.snapshots/s/closed/name"))));
+    soon("the record", || {
+        let trail = admin(&cluster, "audit search --denied");
+        let has_path = |line: &str| line.contains("/v/closed") && line.contains(" (in a snapshot)");
+        trail.lines().any(has_path)
+    });
 }
