@@ -30,8 +30,14 @@ impl Paths {
     ) -> Outcome<()> {
         let mut wanted = BTreeSet::new();
         for record in shown {
-            wanted.extend(record.at.iter().chain(&record.to).map(|place| place.directory));
-            wanted.extend(record.inode.filter(|_| record.at.is_none()));
+            wanted.extend(
+                record
+                    .at
+                    .iter()
+                    .chain(&record.to)
+                    .map(|place| place.directory.original()),
+            );
+            wanted.extend(record.inode.filter(|_| record.at.is_none()).map(InodeId::original));
         }
         let done = all
             .iter()
@@ -69,6 +75,11 @@ impl Paths {
             (None, Some(inode)) => Some(self.inode(inode, 0)),
             (None, None) => None,
         };
+        let subject = record.at.as_ref().map(|at| at.directory).or(record.inode);
+        let path = match subject.and_then(InodeId::snapshot) {
+            Some(_) => path.map(|path| format!("{path} (in a snapshot)")),
+            None => path,
+        };
         (path, record.to.as_ref().map(|to| self.place(to, 0)))
     }
 
@@ -77,8 +88,9 @@ impl Paths {
         format!("{above}/{}", String::from_utf8_lossy(&place.name))
     }
 
-    /// The path, or `?NUMBER` if neither the cluster nor the records know it.
+    /// The path outside snapshots, or `?NUMBER` if neither the cluster nor the records know it.
     fn inode(&self, inode: InodeId, depth: usize) -> String {
+        let inode = inode.original();
         if let Some(Some(path)) = self.present.get(&inode) {
             return String::from_utf8_lossy(path).into_owned();
         }
