@@ -211,7 +211,7 @@ impl Changes<'_> {
     }
 
     async fn attributes(&mut self, path: &Path, new: &Metadata, old: Option<&Metadata>) -> io::Result<()> {
-        let before = old.map(|_| xattrs(&self.before(path))).unwrap_or_default();
+        let before = old.map_or_default(|_| xattrs(&self.before(path)));
         let after = xattrs(&self.upper.join(path));
         for name in before.keys().filter(|name| !after.contains_key(*name)) {
             self.transaction.set_xattr(path, name, None).await?;

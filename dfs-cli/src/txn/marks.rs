@@ -34,7 +34,7 @@ pub(super) fn is_copied_up(file: &Path) -> bool {
     mark(file, "origin").is_some()
 }
 
-/// The inode of that file. Only root's overlay records it, as a file handle of FUSE after a header.
+/// The inode of that file. At most root's overlay records it, as a FUSE handle after a header.
 pub(super) fn origin_inode(file: &Path) -> Option<u64> {
     const HEADER_BYTES: usize = 21;
     let mark = mark(file, "origin")?;

@@ -166,12 +166,23 @@ impl Layers<'_> {
         self.hidden.contains_key(path) && self.new.contains_key(path) && is_copied_up(&self.upper.join(path))
     }
 
-    /// Files whose origin the overlay has recorded.
+    /// The file that has moved and its origin, if only one can have. Some kernels record no origins
+    /// on FUSE, and none does for a user.
+    fn only_move(&self) -> Option<(&PathBuf, &PathBuf)> {
+        let mut old = self.hidden.iter().filter(|(_, it)| it.is_file() && it.nlink() == 1);
+        let is_copy = |(to, it): &(&PathBuf, &Metadata)| it.is_file() && is_copied_up(&self.upper.join(to));
+        let mut new = self.new.iter().filter(is_copy);
+        let ((to, _), (from, _)) = (new.next()?, old.next()?);
+        (to != from && new.next().is_none() && old.next().is_none()).then_some((to, from))
+    }
+
+    /// Files whose origin is certain.
     fn take_recorded(&mut self) -> io::Result<Origins> {
         let paths: BTreeMap<_, _> = self.hidden.iter().map(|(path, old)| (old.ino(), path)).collect();
-        let mut origins = Origins::new();
+        let (mut origins, only) = (Origins::new(), self.only_move());
         for (to, new) in self.new.iter().filter(|(_, new)| new.is_file()) {
-            if let Some(&path) = origin_inode(&self.upper.join(to)).and_then(|inode| paths.get(&inode)) {
+            let recorded = origin_inode(&self.upper.join(to)).and_then(|inode| paths.get(&inode).copied());
+            if let Some(path) = recorded.or(only.filter(|it| it.0 == to).map(|it| it.1)) {
                 let is_rewritten = fingerprint(new) != fingerprint(&self.hidden[path])
                     || !is_same_content(&self.upper.join(to), &self.lower.join(path))?;
                 let path = path.clone();

@@ -111,7 +111,7 @@ impl Overlay {
     }
 
     fn part(&self, name: &str) -> PathBuf {
-        self.scratch.as_ref().map(path_of).unwrap_or_default().join(name)
+        self.scratch.as_ref().map_or_default(path_of).join(name)
     }
 
     /// What was changed in the view.
