@@ -178,6 +178,7 @@ fn a_refusal_in_a_snapshot_is_recorded_with_a_path() {
     let mut cluster = DevCluster::up();
     let volume = cluster.mount.join("v");
     admin(&cluster, &format!("volume create {} --bytes 1G", volume.display()));
+    mode(&volume, 0o755);
     fs::create_dir(volume.join("closed")).unwrap();
     mode(&volume.join("closed"), 0o700);
     admin(&cluster, &format!("snapshot create {} --name s", volume.display()));
