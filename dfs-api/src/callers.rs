@@ -167,7 +167,7 @@ impl Callers {
                         return Err(Failure::new("the key server has given an unexpected answer"));
                     };
                     let (credentials, _) = Entrance::admitted(&applicant, &admission)?;
-                    Ok((credentials, admission.user.map(String::from).unwrap_or_default()))
+                    Ok((credentials, admission.user.map_or_default(String::from)))
                 })
             })
             .await

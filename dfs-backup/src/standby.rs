@@ -62,7 +62,7 @@ impl Follower {
         }
         let target = self.make_target().await?;
         let known = known.filter(|known| known.target == target);
-        let (restored, restoring) = known.map(|it| (it.restored, it.restoring)).unwrap_or_default();
+        let (restored, restoring) = known.map_or_default(|it| (it.restored, it.restoring));
         let standby = Standby {
             url: self.repository.location().to_string(),
             target,

@@ -237,7 +237,7 @@ pub fn move_server(path: &Path, server: NodeName, to: &HostPort) -> anyhow::Resu
             return;
         }
         changed = true;
-        let decor = present.map(|value| value.decor().clone()).unwrap_or_default();
+        let decor = present.map_or_default(|value| value.decor().clone());
         match text.map(toml_edit::Value::from) {
             Some(mut value) => {
                 *value.decor_mut() = decor;

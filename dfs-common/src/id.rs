@@ -286,7 +286,7 @@ impl FromStr for ClusterId {
             return Err(bad().into());
         }
         let mut id = [0_u8; 16];
-        for (byte, pair) in id.iter_mut().zip(text.as_bytes().chunks_exact(2)) {
+        for (byte, pair) in id.iter_mut().zip(text.as_bytes().as_chunks::<2>().0) {
             let pair = std::str::from_utf8(pair).map_err(|_| bad())?;
             *byte = u8::from_str_radix(pair, 16).map_err(|_| bad())?;
         }

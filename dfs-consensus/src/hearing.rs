@@ -242,7 +242,7 @@ mod tests {
     #[test]
     fn one_answer_of_three_servers_is_enough_and_none_is_not() {
         let mut world = World::new(&[1, 2, 3]);
-        assert!(world.ask(3_000, &[3]).is_empty());
+        assert_eq!(world.ask(3_000, &[3]), [0_u64; 0]);
         world.start = world.now;
         let deaf = world.ask(600, &[]);
         assert_eq!(deaf.len(), 1, "reported once: {deaf:?}");
@@ -252,22 +252,22 @@ mod tests {
         );
         assert!(world.hearing.is_mute(world.now));
         // Then it tries again, and resumes because it gets answers.
-        assert!(world.ask(600, &[2]).is_empty());
+        assert_eq!(world.ask(600, &[2]), [0_u64; 0]);
         assert!(!world.hearing.is_mute(world.now));
-        assert!(world.ask(3_000, &[2]).is_empty());
+        assert_eq!(world.ask(3_000, &[2]), [0_u64; 0]);
     }
 
     #[test]
     fn a_silence_is_told_once_and_so_is_its_end() {
         let mut world = World::new(&[1, 2, 3]);
         world.ask(900, &[2]);
-        assert!(world.hearing.take_news().is_empty());
+        assert_eq!(world.hearing.take_news(), []);
         world.ask(5_000, &[2]);
         assert_eq!(world.hearing.take_news(), [News::IsSilent(3)]);
         // The leader itself was paused. That does not count as an answer from the silent server.
         world.now += Duration::from_secs(5);
         world.ask(120, &[2]);
-        assert!(world.hearing.take_news().is_empty());
+        assert_eq!(world.hearing.take_news(), []);
         world.ask(500, &[2, 3]);
         assert_eq!(world.hearing.take_news(), [News::AnswersAgain(3)]);
     }
@@ -275,15 +275,15 @@ mod tests {
     #[test]
     fn five_need_two_and_one_needs_nobody() {
         let mut world = World::new(&[1, 2, 3, 4, 5]);
-        assert!(world.ask(2_000, &[2, 5]).is_empty());
+        assert_eq!(world.ask(2_000, &[2, 5]), [0_u64; 0]);
         assert_eq!(world.ask(600, &[2]).len(), 1);
-        assert!(World::new(&[1]).ask(2_000, &[]).is_empty());
+        assert_eq!(World::new(&[1]).ask(2_000, &[]), [0_u64; 0]);
     }
 
     #[test]
     fn a_server_that_stood_still_is_not_deaf_nor_is_a_new_leader() {
         let mut world = World::new(&[1, 2, 3]);
-        assert!(world.ask(300, &[2]).is_empty());
+        assert_eq!(world.ask(300, &[2]), [0_u64; 0]);
         world.now += Duration::from_secs(5);
         assert!(!world.hearing.ask(5, world.now));
         assert!(!world.hearing.is_mute(world.now));

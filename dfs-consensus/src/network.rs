@@ -188,6 +188,7 @@ impl RaftNetworkFactory<TypeConfig> for LinkFactory {
 type CallError<E> = RPCError<u64, EmptyNode, E>;
 
 impl Link {
+    #[expect(clippy::result_large_err, reason = "openraft chooses the type")]
     async fn ask<Q, R, E>(&self, kind: u8, request: &Q, deadline: Duration) -> Result<R, CallError<E>>
     where
         Q: Serialize,

@@ -99,7 +99,7 @@ pub(crate) fn seconds(seconds: u64) -> String {
 fn share(part: u64, whole: &Value, show: fn(u64) -> String, bar: fn(u64, u64) -> Bar) -> Cell {
     let whole = whole.as_u64().filter(|&whole| whole > 0 || part > 0);
     Cell {
-        text: show(part) + &whole.map(|whole| format!(" of {}", show(whole))).unwrap_or_default(),
+        text: show(part) + &whole.map_or_default(|whole| format!(" of {}", show(whole))),
         bar: whole.map(|whole| bar(part, whole)),
         ..Cell::default()
     }

@@ -95,9 +95,7 @@ fn load(status: &Value, history: &Value) -> Card {
     let rate = |key: &str| now[key].as_f64().unwrap_or(0.0).round() as u64;
     let (read, written) = (rate("read_bytes_per_second"), rate("written_bytes_per_second"));
     let latency = now["p99_us"].as_f64().map(microseconds);
-    let latency = latency
-        .map(|it| format!(", 99 % of requests within {it}"))
-        .unwrap_or_default();
+    let latency = latency.map_or_default(|it| format!(", 99 % of requests within {it}"));
     let sessions = status["sessions"].as_u64().unwrap_or(0);
     Card {
         title: "Load",

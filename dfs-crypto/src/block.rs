@@ -102,7 +102,7 @@ impl BlockCipher {
         out.resize(data, 0);
         out.extend_from_slice(plaintext);
         let (head, body) = out.split_at_mut(data);
-        let seals = head[seals..].chunks_exact_mut(SEAL_SIZE_BYTES);
+        let seals = head[seals..].as_chunks_mut::<SEAL_SIZE_BYTES>().0.iter_mut();
         for (at, ((seal, block), nonce)) in seals
             .zip(body.chunks_mut(BLOCK_SIZE_BYTES))
             .zip(nonces.iter())
@@ -141,7 +141,7 @@ impl BlockCipher {
             });
         }
         let (seals, data) = payload.split_at(blocks * SEAL_SIZE_BYTES);
-        let seals = seals.chunks_exact(SEAL_SIZE_BYTES);
+        let seals = seals.as_chunks::<SEAL_SIZE_BYTES>().0.iter();
         for (at, ((seal, cipher), plain)) in seals
             .zip(data.chunks(BLOCK_SIZE_BYTES))
             .zip(out.chunks_mut(BLOCK_SIZE_BYTES))
@@ -174,7 +174,9 @@ impl BlockCipher {
         }
         let (seals, data) = payload.split_at_mut(blocks as usize * SEAL_SIZE_BYTES);
         let sealed = seals
-            .chunks_exact(SEAL_SIZE_BYTES)
+            .as_chunks::<SEAL_SIZE_BYTES>()
+            .0
+            .iter()
             .zip(data.chunks_mut(BLOCK_SIZE_BYTES));
         for (at, (seal, bytes)) in (0..).zip(sealed) {
             let block = BlockIndex(first.0.saturating_add(at));

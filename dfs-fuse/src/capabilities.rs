@@ -92,6 +92,9 @@ pub(crate) fn negotiate(config: &mut KernelConfig, lists: AccessLists) {
     for line in missing(lists, config.capabilities(), config.kernel_abi().1) {
         tracing::warn!("{line}");
     }
+    // fuser asks for some features by itself. One of them changes the layout of `setxattr`, and a
+    // connection outlives its program: the release before and after this one must agree on it.
+    config.remove_capabilities(InitFlags::all());
     for (flag, _) in wanted(lists) {
         let _ = config.add_capabilities(flag);
     }
@@ -106,7 +109,36 @@ pub(crate) fn negotiate(config: &mut KernelConfig, lists: AccessLists) {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::net::UnixDatagram;
+
+    use fuser::{Config, Filesystem, Request, Session};
+
     use super::*;
+    use crate::resumed;
+
+    struct Negotiator;
+
+    impl Filesystem for Negotiator {
+        fn init(&mut self, _request: &Request, config: &mut KernelConfig) -> std::io::Result<()> {
+            negotiate(config, AccessLists::Obeyed);
+            Ok(())
+        }
+    }
+
+    /// A program that takes over a mount learns its features from [`wanted_bits`] alone.
+    #[test]
+    fn no_feature_is_switched_on_but_the_wanted_ones() {
+        let (kernel, device) = UnixDatagram::pair().unwrap();
+        kernel.send(&resumed::init_request((7, 47), u64::MAX)).unwrap();
+        let config = Config::default();
+        let _session = Session::from_fd(Negotiator, device.into(), config.acl, config).unwrap();
+        let mut reply = [0; 80];
+        kernel.recv(&mut reply).unwrap();
+        // `flags` and `flags2` of a `fuse_init_out`, after its header.
+        let word = |at: usize| u64::from(u32::from_ne_bytes(reply[at..at + 4].try_into().unwrap()));
+        let wanted = wanted_bits(AccessLists::Obeyed) | InitFlags::FUSE_INIT_EXT.bits();
+        assert_eq!(word(28) | word(48) << 32, wanted);
+    }
 
     #[test]
     fn what_linux_6_1_lacks_is_named() {

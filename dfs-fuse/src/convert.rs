@@ -6,10 +6,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use dfs_client::{Client, OpenMode};
 use dfs_common::wire::namespace::{Attributes, Caller, FileKind, NewMode, RenameMode, SetTime, XattrMode};
-use dfs_common::{Error, FileHandleId, InodeId, Result, Timestamp, ValidName};
+use dfs_common::{Error, FileHandleId, Result, Timestamp, ValidName};
 use fuser::{
-    Errno, FileAttr, FileHandle, FileType, FopenFlags, INodeNo, OpenAccMode, OpenFlags, Owner, RenameFlags, Request,
-    TimeOrNow,
+    Errno, FileAttr, FileHandle, FileType, FopenFlags, INodeNo, Mode, OpenAccMode, OpenFlags, Owner, RenameFlags,
+    Request, TimeOrNow, XattrFlags,
 };
 
 /// `st_blksize`: a size that one chunk request transfers efficiently.
@@ -28,8 +28,8 @@ const SECTOR_BYTES: u64 = 512;
 /// An argument of a system call that dfs does not support.
 #[derive(Debug, thiserror::Error)]
 enum Unsupported {
-    #[error("mknod of file type {0:o}")]
-    FileType(u32),
+    #[error("mknod of file type {0:?}")]
+    FileType(FileType),
     #[error("rename flags {0:#x}")]
     RenameFlags(u32),
     #[error("setxattr flags {0:#x}")]
@@ -58,15 +58,15 @@ pub(crate) const fn file_type(kind: FileKind) -> FileType {
     }
 }
 
-/// The file kind in the mode of `mknod(2)`. No type bits mean a regular file, as in POSIX.
-pub(crate) fn kind_of_mode(mode: u32) -> Result<FileKind> {
-    match mode & libc::S_IFMT {
-        0 | libc::S_IFREG => Ok(FileKind::Regular),
-        libc::S_IFIFO => Ok(FileKind::Fifo),
-        libc::S_IFSOCK => Ok(FileKind::Socket),
-        libc::S_IFBLK => Ok(FileKind::BlockDevice),
-        libc::S_IFCHR => Ok(FileKind::CharDevice),
-        other => Err(Unsupported::FileType(other).into()),
+/// What `mknod(2)` makes.
+pub(crate) fn kind_of_node(kind: FileType) -> Result<FileKind> {
+    match kind {
+        FileType::RegularFile => Ok(FileKind::Regular),
+        FileType::NamedPipe => Ok(FileKind::Fifo),
+        FileType::Socket => Ok(FileKind::Socket),
+        FileType::BlockDevice => Ok(FileKind::BlockDevice),
+        FileType::CharDevice => Ok(FileKind::CharDevice),
+        FileType::Directory | FileType::Symlink => Err(Unsupported::FileType(kind).into()),
     }
 }
 
@@ -147,11 +147,10 @@ pub(crate) async fn attr_with_room(client: &Client, attributes: &Attributes, mut
     attr
 }
 
-/// Attributes of `.` and `..` for `readdirplus`. The kernel uses only the inode number and the
-/// type.
-pub(crate) fn dot_attr(inode: InodeId) -> FileAttr {
+/// The answer to a lookup that tells the kernel to remember that a name does not exist.
+pub(crate) const fn no_inode() -> FileAttr {
     FileAttr {
-        ino: INodeNo(inode.get()),
+        ino: INodeNo(0),
         size: 0,
         blocks: 0,
         atime: UNIX_EPOCH,
@@ -166,16 +165,6 @@ pub(crate) fn dot_attr(inode: InodeId) -> FileAttr {
         rdev: 0,
         blksize: LISTING_BYTES,
         flags: 0,
-    }
-}
-
-/// Attributes for `readdirplus` that the kernel refuses, so that it lists the entry and caches
-/// nothing. (fuser cannot send the usual node 0 without losing the entry's inode number.)
-pub(crate) fn withheld_attr(attributes: &Attributes) -> FileAttr {
-    FileAttr {
-        size: u64::MAX,
-        kind: file_type(attributes.kind),
-        ..dot_attr(attributes.inode)
     }
 }
 
@@ -237,10 +226,10 @@ pub(crate) struct Creation {
 }
 
 impl Creation {
-    pub(crate) const fn new(owner: Caller, mode: u32, umask: u32) -> Self {
+    pub(crate) fn new(owner: Caller, mode: Mode, umask: Mode) -> Self {
         let mode = NewMode {
-            mode: mode & 0o7777,
-            umask,
+            mode: mode.bits().into(),
+            umask: umask.bits().into(),
         };
         Self { owner, mode }
     }
@@ -290,12 +279,12 @@ pub(crate) fn rename_mode(flags: RenameFlags) -> Result<RenameMode> {
     }
 }
 
-pub(crate) fn xattr_mode(flags: i32) -> Result<XattrMode> {
-    match flags {
+pub(crate) fn xattr_mode(flags: XattrFlags) -> Result<XattrMode> {
+    match flags.bits() {
         0 => Ok(XattrMode::Either),
         libc::XATTR_CREATE => Ok(XattrMode::Create),
         libc::XATTR_REPLACE => Ok(XattrMode::Replace),
-        _ => Err(Unsupported::SetxattrFlags(flags).into()),
+        other => Err(Unsupported::SetxattrFlags(other).into()),
     }
 }
 
@@ -344,7 +333,7 @@ pub(crate) fn missing(name: &[u8]) -> Errno {
 
 #[cfg(test)]
 mod tests {
-    use dfs_common::ErrorCode;
+    use dfs_common::{ErrorCode, InodeId};
 
     use super::*;
     use dfs_common::{Policy, access::Rights};
@@ -408,13 +397,11 @@ mod tests {
 
     #[test]
     fn types_of_mknod() {
-        assert_eq!(kind_of_mode(0o644).ok(), Some(FileKind::Regular));
-        assert_eq!(kind_of_mode(libc::S_IFREG | 0o644).ok(), Some(FileKind::Regular));
-        assert_eq!(kind_of_mode(libc::S_IFIFO).ok(), Some(FileKind::Fifo));
-        assert_eq!(kind_of_mode(libc::S_IFSOCK).ok(), Some(FileKind::Socket));
-        assert_eq!(kind_of_mode(libc::S_IFBLK).ok(), Some(FileKind::BlockDevice));
-        assert_eq!(kind_of_mode(libc::S_IFCHR).ok(), Some(FileKind::CharDevice));
-        assert!(kind_of_mode(libc::S_IFDIR).is_err());
+        use FileKind::{BlockDevice, CharDevice, Fifo, Regular, Socket};
+        for kind in [Regular, Fifo, Socket, BlockDevice, CharDevice] {
+            assert_eq!(kind_of_node(file_type(kind)).ok(), Some(kind));
+        }
+        assert!(kind_of_node(FileType::Directory).is_err());
     }
 
     #[test]
@@ -453,10 +440,10 @@ mod tests {
             Some(RenameMode::Whiteout)
         );
         assert!(rename_mode(RenameFlags::RENAME_WHITEOUT | RenameFlags::RENAME_EXCHANGE).is_err());
-        assert_eq!(xattr_mode(0).ok(), Some(XattrMode::Either));
-        assert_eq!(xattr_mode(libc::XATTR_CREATE).ok(), Some(XattrMode::Create));
-        assert_eq!(xattr_mode(libc::XATTR_REPLACE).ok(), Some(XattrMode::Replace));
-        assert!(xattr_mode(3).is_err());
+        assert_eq!(xattr_mode(XattrFlags::empty()).ok(), Some(XattrMode::Either));
+        assert_eq!(xattr_mode(XattrFlags::XATTR_CREATE).ok(), Some(XattrMode::Create));
+        assert_eq!(xattr_mode(XattrFlags::XATTR_REPLACE).ok(), Some(XattrMode::Replace));
+        assert!(xattr_mode(XattrFlags::all()).is_err());
     }
 
     #[test]

@@ -9,16 +9,16 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::SystemTime;
 
 use dfs_client::{Client, SyncScope};
 use dfs_common::wire::namespace::{Caller, SetAttributes};
 use dfs_common::{InodeId, Result, ValidName};
 use fuser::{
-    AccessFlags, BsdFileFlags, CopyFileRangeFlags, Errno, FileHandle, Filesystem, INodeNo, InitFlags, IoctlFlags,
-    KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory,
-    ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyLock, ReplyLseek, ReplyOpen, ReplyStatfs, ReplyStatx,
-    ReplyWrite, ReplyXattr, Request, StatxMask, TimeOrNow, WriteFlags,
+    AccessFlags, CopyFileRangeFlags, Errno, FallocateFlags, FileHandle, FileType, Filesystem, INodeNo, InitFlags,
+    IoctlFlags, KernelConfig, LockOwner, LockType, Mode, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCopyFileRange,
+    ReplyCreate, ReplyData, ReplyDirectory, ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyLock,
+    ReplyLseek, ReplyOpen, ReplyStatfs, ReplyStatx, ReplyWrite, ReplyXattr, Request, RequestId, SecurityContext,
+    SetAttr, StatxMask, Whence, WriteFlags, XattrFlags,
 };
 use tokio::runtime::Handle;
 
@@ -96,6 +96,11 @@ impl Filesystem for Adapter {
         Ok(())
     }
 
+    /// [`crate::signals`] watches the callers instead.
+    fn interrupt(&self, _request: &Request, _interrupted: RequestId) -> std::result::Result<(), Errno> {
+        Err(Errno::ENOSYS)
+    }
+
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         self.handlers.lookup(request, self.inode(parent), name, reply);
     }
@@ -113,7 +118,6 @@ impl Filesystem for Adapter {
         request: &Request,
         inode: INodeNo,
         handle: Option<FileHandle>,
-        _flags: u32,
         _mask: StatxMask,
         reply: ReplyStatx,
     ) {
@@ -125,32 +129,29 @@ impl Filesystem for Adapter {
         &self,
         request: &Request,
         inode: INodeNo,
-        mode: Option<u32>,
-        uid: Option<u32>,
-        gid: Option<u32>,
-        size: Option<u64>,
-        atime: Option<TimeOrNow>,
-        mtime: Option<TimeOrNow>,
-        _ctime: Option<SystemTime>,
+        changes: SetAttr,
         handle: Option<FileHandle>,
-        _crtime: Option<SystemTime>,
-        _chgtime: Option<SystemTime>,
-        _bkuptime: Option<SystemTime>,
-        _flags: Option<BsdFileFlags>,
         drops_privileges: bool,
         reply: ReplyAttr,
     ) {
         let set = SetAttributes {
-            mode: mode.map(|mode| mode & 0o7777),
-            uid,
-            gid,
-            atime: atime.map(convert::set_time),
-            mtime: mtime.map(convert::set_time),
+            mode: changes.mode.map(|mode| mode.bits().into()),
+            uid: changes.uid,
+            gid: changes.gid,
+            atime: changes.atime.map(convert::set_time),
+            mtime: changes.mtime.map(convert::set_time),
             ctime: None,
         };
         let (inode, handle) = (self.inode(inode), handle.map(convert::handle));
-        self.handlers
-            .setattr(request, inode, set, size, handle, drops_privileges.into(), reply);
+        self.handlers.setattr(
+            request,
+            inode,
+            set,
+            changes.size,
+            handle,
+            drops_privileges.into(),
+            reply,
+        );
     }
 
     fn readlink(&self, request: &Request, inode: INodeNo, reply: ReplyData) {
@@ -162,13 +163,15 @@ impl Filesystem for Adapter {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
+        kind: FileType,
+        mode: Mode,
+        umask: Mode,
         rdev: u32,
         owner: Owner,
+        _labels: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
-        let kind = convert::kind_of_mode(mode);
+        let kind = convert::kind_of_node(kind);
         let new = Creation::new(self.creator(owner), mode, umask);
         self.handlers
             .mknod(request, self.place(parent, name), kind, rdev, new, reply);
@@ -179,9 +182,10 @@ impl Filesystem for Adapter {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
+        mode: Mode,
+        umask: Mode,
         owner: Owner,
+        _labels: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let new = Creation::new(self.creator(owner), mode, umask);
@@ -203,6 +207,7 @@ impl Filesystem for Adapter {
         name: &OsStr,
         target: &Path,
         owner: Owner,
+        _labels: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let (target, owner) = (target.as_os_str().as_bytes().to_vec(), self.creator(owner));
@@ -300,7 +305,7 @@ impl Filesystem for Adapter {
         to_offset: u64,
         length: u64,
         _flags: CopyFileRangeFlags,
-        reply: ReplyWrite,
+        reply: ReplyCopyFileRange,
     ) {
         let handles = (convert::handle(from_handle), convert::handle(to_handle));
         self.handlers.copy_file_range(
@@ -345,7 +350,7 @@ impl Filesystem for Adapter {
         handle: FileHandle,
         offset: u64,
         length: u64,
-        mode: i32,
+        mode: FallocateFlags,
         reply: ReplyEmpty,
     ) {
         let (inode, handle) = (self.inode(inode), convert::handle(handle));
@@ -358,8 +363,8 @@ impl Filesystem for Adapter {
         request: &Request,
         inode: INodeNo,
         handle: FileHandle,
-        offset: i64,
-        whence: i32,
+        offset: u64,
+        whence: Whence,
         reply: ReplyLseek,
     ) {
         let (inode, handle) = (self.inode(inode), convert::handle(handle));
@@ -412,8 +417,9 @@ impl Filesystem for Adapter {
         inode: INodeNo,
         name: &OsStr,
         value: &[u8],
-        flags: i32,
+        flags: XattrFlags,
         _position: u32,
+        _drops_group_id: bool,
         reply: ReplyEmpty,
     ) {
         self.handlers
@@ -444,11 +450,12 @@ impl Filesystem for Adapter {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
-        flags: i32,
+        mode: Mode,
+        umask: Mode,
+        flags: OpenFlags,
         drops_privileges: bool,
         owner: Owner,
+        _labels: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         let new = Creation::new(self.creator(owner), mode, umask);
@@ -467,11 +474,12 @@ impl Filesystem for Adapter {
         &self,
         request: &Request,
         parent: INodeNo,
-        mode: u32,
-        umask: u32,
-        flags: i32,
+        mode: Mode,
+        umask: Mode,
+        flags: OpenFlags,
         _drops_privileges: bool,
         owner: Owner,
+        _labels: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         let new = Creation::new(self.creator(owner), mode, umask);
@@ -486,11 +494,10 @@ impl Filesystem for Adapter {
         lock_owner: LockOwner,
         start: u64,
         end: u64,
-        typ: i32,
-        _pid: u32,
+        typ: LockType,
         reply: ReplyLock,
     ) {
-        let lock = Lock::new(lock_owner, (start, end), typ);
+        let lock = Lock::record(lock_owner, (start, end), typ);
         self.handlers
             .getlk(request, self.inode(inode), convert::handle(handle), lock, reply);
     }
@@ -503,12 +510,29 @@ impl Filesystem for Adapter {
         lock_owner: LockOwner,
         start: u64,
         end: u64,
-        typ: i32,
+        typ: LockType,
         pid: u32,
         sleep: bool,
         reply: ReplyEmpty,
     ) {
-        let lock = Lock::new(lock_owner, (start, end), typ);
+        let lock = Lock::record(lock_owner, (start, end), typ);
+        let (inode, handle) = (self.inode(inode), convert::handle(handle));
+        self.handlers
+            .setlk(request, inode, handle, lock, pid, sleep.into(), reply);
+    }
+
+    fn flock(
+        &self,
+        request: &Request,
+        inode: INodeNo,
+        handle: FileHandle,
+        lock_owner: LockOwner,
+        typ: LockType,
+        pid: u32,
+        sleep: bool,
+        reply: ReplyEmpty,
+    ) {
+        let lock = Lock::flock(lock_owner, typ);
         let (inode, handle) = (self.inode(inode), convert::handle(handle));
         self.handlers
             .setlk(request, inode, handle, lock, pid, sleep.into(), reply);

@@ -43,8 +43,13 @@ pub(crate) fn field<'a>(status: &'a str, name: &str) -> Option<&'a str> {
 /// The threads of this process that read the kernel's requests.
 pub(crate) fn fuse_threads() -> Vec<u32> {
     let threads = fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
-    let is_fusers =
-        |thread: &fs::DirEntry| fs::read(thread.path().join("comm")).is_ok_and(|name| name.starts_with(b"fuser-"));
+    // fuser's other threads have a word in place of the number.
+    let is_reader = |name: Vec<u8>| {
+        name.strip_prefix(b"fuser-")
+            .and_then(<[u8]>::first)
+            .is_some_and(u8::is_ascii_digit)
+    };
+    let is_fusers = |thread: &fs::DirEntry| fs::read(thread.path().join("comm")).is_ok_and(is_reader);
     threads
         .filter(is_fusers)
         .filter_map(|thread| thread.file_name().to_str()?.parse().ok())

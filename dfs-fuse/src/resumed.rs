@@ -32,19 +32,23 @@ pub(crate) fn session<F: Filesystem>(
 ) -> io::Result<Session<F>> {
     // Features that only this program wants are not switched on.
     let flags = negotiated.offered & !(wanted & !negotiated.wanted);
+    let (kernel, socket) = UnixDatagram::pair()?;
+    kernel.send(&init_request(negotiated.version, flags))?;
+    let session = Session::from_fd(filesystem, socket.into(), config.acl, config)?;
+    redirect(&session, device)?;
+    Ok(session)
+}
+
+/// The `FUSE_INIT` of a kernel that offers these features.
+pub(crate) fn init_request((major, minor): (u32, u32), flags: u64) -> Vec<u8> {
     // fuser hides this flag, and without it ignores the upper 32.
     let flags = flags | InitFlags::FUSE_INIT_EXT.bits();
-    let (major, minor) = negotiated.version;
     let mut init = [INIT_BYTES as u32, FUSE_INIT].map(u32::to_ne_bytes).concat();
     init.resize(HEADER_BYTES, 0);
     let words = [major, minor, u32::MAX, flags as u32, (flags >> 32) as u32];
     init.extend(words.map(u32::to_ne_bytes).concat());
     init.resize(INIT_BYTES, 0);
-    let (kernel, socket) = UnixDatagram::pair()?;
-    kernel.send(&init)?;
-    let session = Session::from_fd(filesystem, socket.into(), config.acl, config)?;
-    redirect(&session, device)?;
-    Ok(session)
+    init
 }
 
 #[expect(unsafe_code, reason = "safe Rust redirects only descriptors that it owns")]

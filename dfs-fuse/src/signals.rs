@@ -1,7 +1,7 @@
 //! Detects that the process behind a slow request has been killed.
 //!
-//! fuser answers FUSE_INTERRUPT with ENOSYS, after which the kernel sends no more of them. Without
-//! further measures, a process that waits for a request could not be killed before the request
+//! The mount answers FUSE_INTERRUPT with ENOSYS, after which the kernel sends no more of them. With
+//! nothing else, a process that waits for a request could not be killed before the request
 //! ends. So a slow request checks its caller's pending signals in /proc, and is answered with EINTR
 //! when one of them ends the process.
 

@@ -290,7 +290,7 @@ impl KeyService {
             ticket.seats[ticket.taken.len()] = seat.clone();
             // Above that of a join which was given up, so that it cannot be finished later.
             let next_issue = |&server: &NodeName| {
-                let promised = promise(&vault, server).map(|(issue, _)| issue).unwrap_or_default();
+                let promised = promise(&vault, server).map_or_default(|(issue, _)| issue);
                 Some((server, census.servers.get(&server)?.issue.max(promised).next()))
             };
             let mut members: Vec<_> = seat.servers.iter().filter_map(next_issue).collect();

@@ -206,7 +206,7 @@ impl Vault {
             Change::Ended(runs) => runs.into_iter().for_each(|(first, last)| self.end(first, last)),
             Change::Staged(master, keys) => {
                 let earlier = self.staged.take().filter(|(of, _)| *of == master);
-                let mut all = earlier.map(|(_, all)| all).unwrap_or_default();
+                let mut all = earlier.map_or_default(|(_, all)| all);
                 for (id, key) in keys {
                     all.insert_mut(id, key);
                 }

@@ -65,7 +65,7 @@ mod tests {
         assert!(needed([LastServer, LastServer, Offline]));
         assert!(needed([Offline, LastServer, Offline]));
         assert!(needed([Offline, Waiting, Offline]));
-        assert!(chains_that_need(&RoutingTable::default(), StorageId(1), 1).is_empty());
+        assert_eq!(chains_that_need(&RoutingTable::default(), StorageId(1), 1), []);
         // Two copies are needed while an earlier store is set aside.
         assert!(!needed_beside(2, true, [Offline, Serving, Serving]));
         assert!(needed_beside(2, true, [Offline, Serving, Syncing]));

@@ -372,7 +372,6 @@ impl Drop for DevCluster {
     fn drop(&mut self) {
         self.directory.keep_logs_if_failing();
         if thread::panicking() {
-            #[expect(clippy::print_stderr, reason = "CI may show nothing else")]
             {
                 eprintln!("{}", self.logs());
             }

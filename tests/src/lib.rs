@@ -8,12 +8,7 @@
     clippy::disallowed_methods,
     reason = "rules for the product"
 )]
-#![expect(
-    clippy::missing_panics_doc,
-    clippy::expect_used,
-    clippy::panic,
-    reason = "helpers of tests fail by panicking"
-)]
+#![expect(clippy::missing_panics_doc, reason = "helpers of tests fail by panicking")]
 
 pub mod actors;
 pub mod attack;

@@ -203,7 +203,7 @@ fn segments_follow_each_other_and_old_ones_go() {
             stored.retain(|number, _| !changes.removed.contains(number));
         }
     }
-    assert!(trail.take_changes().written.is_empty());
+    assert_eq!(trail.take_changes().written, []);
     assert_eq!(trail.head(), &after(&records(2_000)));
     assert_eq!(stored.len(), 11);
     let mut end: Option<Head> = None;

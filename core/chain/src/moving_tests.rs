@@ -254,11 +254,11 @@ fn what_only_one_node_has_is_not_drained_nor_removed_but_may_be_given_up() {
     for chain in routing.chains.values() {
         assert_eq!(chain.head(), Some(StorageId(2)), "the one that left last");
     }
-    assert!(
+    assert_eq!(
         administer(&mut routing, StorageId(9), NodeAction::Drain)
             .unwrap_err()
-            .code
-            == ErrorCode::NotFound
+            .code,
+        ErrorCode::NotFound
     );
 }
 

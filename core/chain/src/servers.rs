@@ -32,7 +32,7 @@ dfs_common::error_code!(Refusal {
 pub fn move_meta(routing: &mut RoutingTable, server: MetaId, place: MetaPlace) -> Result<bool> {
     check_place(routing, server.into(), place, [])?;
     let before = routing.moved.get(&server).copied();
-    check_issue(server.into(), before.map(|it| it.issue).unwrap_or_default(), place)?;
+    check_issue(server.into(), before.map_or_default(|it| it.issue), place)?;
     if before == Some(place) {
         return Ok(false);
     }

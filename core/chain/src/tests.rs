@@ -586,7 +586,7 @@ fn a_node_with_another_disk_is_rebuilt_unless_the_old_one_is_needed() {
     apply(&mut routing, &[up(1, 11), up(2, 12), up(3, 13)]);
     // An ordinary replacement.
     apply(&mut routing, &[with_store(2, 22, 92)]);
-    assert!(routing.nodes[&StorageId(2)].store == StoreId([92; 16]));
+    assert_eq!(routing.nodes[&StorageId(2)].store, StoreId([92; 16]));
     for chain in routing.chains.values() {
         assert_eq!(chain.state_of(StorageId(2)), Some(MemberState::Syncing));
     }
@@ -619,7 +619,7 @@ fn a_node_with_another_disk_is_rebuilt_unless_the_old_one_is_needed() {
         assert_eq!(chain.serving().count(), 0);
     }
     // The old disk is back.
-    assert!(refused(&routing, StorageId(3), StoreId([3; 16])).is_empty());
+    assert_eq!(refused(&routing, StorageId(3), StoreId([3; 16])), []);
     apply(&mut routing, &[up(3, 35)]);
     assert!(routing.chains.values().all(|chain| chain.head() == Some(StorageId(3))));
 }

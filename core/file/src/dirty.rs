@@ -358,7 +358,7 @@ mod tests {
     fn small_sequential_writes_become_one_extent_and_a_full_slab_is_ready() {
         let mut buffer = DirtyBuffer::new(4 << 20);
         for i in 0..1024_u64 {
-            assert!(buffer.ready(0, 500, 0).is_empty());
+            assert_eq!(buffer.ready(0, 500, 0), [0_u64; 0]);
             assert_eq!(buffer.write(i * 1024, &[7; 1024], 0), 1024);
         }
         assert_eq!(buffer.ready(0, 500, 0), vec![0]);

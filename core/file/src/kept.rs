@@ -444,8 +444,8 @@ mod tests {
     #[test]
     fn a_write_stays_until_it_is_synced_and_committed() {
         let (mut kept, room) = (KeptWrites::default(), room());
-        assert!(kept.push(entry(1, 0, b"one", BOTH), &room).is_empty());
-        assert!(kept.push(entry(2, 100, b"two", SYNC), &room).is_empty());
+        assert_eq!(kept.push(entry(1, 0, b"one", BOTH), &room), []);
+        assert_eq!(kept.push(entry(2, 100, b"two", SYNC), &room), []);
         assert_eq!((kept.uncommitted_end(), kept.uncommitted_bytes()), (3, 3));
         kept.synced(CHAIN, 1);
         assert_eq!(kept.uncommitted_before(CutEpoch(4)).len(), 1);
@@ -496,8 +496,8 @@ mod tests {
     fn beyond_the_bound_the_oldest_bytes_go_and_the_chain_has_a_gap() {
         let (mut kept, room) = (KeptWrites::default(), room());
         let half = vec![1; MAX_KEPT_BYTES / 2];
-        assert!(kept.push(entry(1, 0, &half, BOTH), &room).is_empty());
-        assert!(kept.push(entry(2, 0, &half, SYNC), &room).is_empty());
+        assert_eq!(kept.push(entry(1, 0, &half, BOTH), &room), []);
+        assert_eq!(kept.push(entry(2, 0, &half, SYNC), &room), []);
         assert_eq!(kept.push(entry(3, 0, b"x", SYNC), &room), [(CHAIN, 1)]);
         assert_eq!(
             kept.uncommitted_before(CutEpoch(4)).len(),
@@ -540,7 +540,7 @@ mod tests {
         kept.push(entry(1, 0, b"aaaa", BOTH), &room);
         kept.push(entry(2, 2, b"bb", BOTH), &room);
         kept.push(entry(3, 3, b"c", SYNC), &room);
-        assert!(kept.overdue_pieces(0, 4, 1).is_empty());
+        assert_eq!(kept.overdue_pieces(0, 4, 1), []);
         let pieces = kept.overdue_pieces(1, 3, 2);
         // Newer writes are included, or they would be hidden.
         assert_eq!(pieces, [(1, b"aaa".to_vec()), (2, b"bb".to_vec()), (3, b"c".to_vec())]);

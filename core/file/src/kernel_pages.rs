@@ -421,10 +421,9 @@ mod tests {
         }
         assert!(first.is_unique());
         let later = (History { others: 1, lost: 0 }, Contents::Current);
-        assert!(
-            pages
-                .written_back(InodeId(1), 0, &first.slice(..PAGE_SIZE_BYTES), later)
-                .is_empty()
+        assert_eq!(
+            pages.written_back(InodeId(1), 0, &first.slice(..PAGE_SIZE_BYTES), later),
+            []
         );
     }
 }

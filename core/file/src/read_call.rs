@@ -66,7 +66,7 @@ impl FileCore {
             length_bytes,
             pieces,
             cut: call.confirmed.unwrap_or(cut),
-            layers: file.map(|file| file.layers.clone()).unwrap_or_default(),
+            layers: file.map_or_default(|file| file.layers.clone()),
             generation: self.generation,
             foreign: self.foreign,
         })

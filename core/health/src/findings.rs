@@ -485,7 +485,7 @@ fn degraded_remedy(status: &ClusterStatus, chain: &ChainInfo) -> String {
             status.routing.resyncs_paused.then(|| "dfs resync resume".to_owned())
         }
     });
-    let first = remedy.map(|remedy| format!("{remedy}, and ")).unwrap_or_default();
+    let first = remedy.map_or_default(|remedy| format!("{remedy}, and "));
     format!("{first}wait for the resync: dfs resync status")
 }
 

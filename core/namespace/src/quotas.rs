@@ -152,7 +152,7 @@ pub(crate) fn of<R: Rows + ?Sized>(rows: &R, id: VolumeId, account: Option<Accou
     match account {
         Some(account) => get(rows, id, account),
         None => Ok(Quota {
-            limits: volume(rows, id)?.map(|row| row.limits).unwrap_or_default(),
+            limits: volume(rows, id)?.map_or_default(|row| row.limits),
             usage: usage(rows, id)?,
         }),
     }

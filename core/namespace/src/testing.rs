@@ -283,7 +283,7 @@ impl<S: Store> Bench<S> {
     }
 
     pub fn create(&mut self, parent: InodeId, text: &str) -> Result<Attributes, ErrorCode> {
-        let volume = self.stat(parent).map(|it| it.volume).unwrap_or_default();
+        let volume = self.stat(parent).map_or_default(|it| it.volume);
         self.create_with(parent, text, NewKey { volume, ..key() })
     }
 

@@ -201,7 +201,7 @@ mod tests {
     fn counted_nodes_stop_below_what_is_needed() {
         let group = Group::count(Part::Metadata, (0..5).collect(), 3);
         assert_eq!(group.redundancy(), 3);
-        assert!(group.pairs().is_empty());
+        assert_eq!(group.pairs(), [] as [[usize; 2]; 0]);
         assert_eq!(group.without(&[0, 1].into()), None);
         assert_eq!(group.without(&[0, 1, 4].into()), Some(Impact::Halts));
     }

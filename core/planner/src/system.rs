@@ -143,7 +143,7 @@ impl System {
         let mut alone = vec![Vec::new(); self.nodes.len()];
         for (node, stops) in alone.iter_mut().enumerate() {
             let found = loss(None, [node].into(), &[&before]);
-            *stops = found.as_ref().map(|loss| loss.stops.clone()).unwrap_or_default();
+            *stops = found.as_ref().map_or_default(|loss| loss.stops.clone());
             losses.extend(found);
         }
         let mut pairs: BTreeSet<[NodeIndex; 2]> = self.groups.iter().flat_map(Group::pairs).collect();

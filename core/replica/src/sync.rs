@@ -191,7 +191,7 @@ impl ReplicaCore {
         let Some(to) = self.successor() else {
             return;
         };
-        let forget = self.syncs.get(&job).map(|sync| sync.forget.clone()).unwrap_or_default();
+        let forget = self.syncs.get(&job).map_or_default(|sync| sync.forget.clone());
         let ticket = self.ticket(Purpose::ForwardSyncJob(job));
         self.send_sync((to, after_ms), level, forget, ticket);
     }

@@ -291,7 +291,7 @@ pub(crate) async fn fetch(admin: &Admin, _: &Empty) -> Outcome<StatusView> {
     match status {
         Err(error) if error.code == ErrorCode::NotLeader || error.retry_class() != RetryClass::Fatal => {
             let roll = dfs_command::moves::greet_group(&loaded).await;
-            let answered = roll.map(|it| it.answered).unwrap_or_default();
+            let answered = roll.map_or_default(|it| it.answered);
             if answered.is_empty() && error.code != ErrorCode::NotLeader {
                 return Err(error.into());
             }

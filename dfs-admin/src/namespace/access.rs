@@ -93,7 +93,7 @@ pub struct AclVerdict {
 pub(crate) async fn get(admin: &Admin, PathRequest { path }: &PathRequest) -> Outcome<AclView> {
     let target = Target::new(admin, path, Place::of)?;
     let (from, list) = ask(&target, None).await?.list.unzip();
-    let entries = list.map(|it| it.to_string()).unwrap_or_default();
+    let entries = list.map_or_default(|it| it.to_string());
     Ok(AclView {
         path: path.display().to_string(),
         entries: entries.split_whitespace().map(str::to_owned).collect(),

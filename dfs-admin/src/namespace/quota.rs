@@ -74,8 +74,7 @@ pub(crate) async fn set(admin: &Admin, request: &QuotaRequest) -> Outcome<Receip
     let before = page
         .first()
         .filter(|(first, _)| *first == account)
-        .map(|&(_, quota)| quota)
-        .unwrap_or_default();
+        .map_or_default(|&(_, quota)| quota);
     let limits = request.limits.applied_to(before.limits);
     let change = VolumeChange::Quota(account, limits);
     client.set_volume(volume.root, change).await.map_err(Failure::plain)?;

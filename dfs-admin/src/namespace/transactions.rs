@@ -43,8 +43,7 @@ pub(crate) async fn list(admin: &Admin, _: &Empty) -> Outcome<Vec<TransactionVie
         let name = lock
             .name
             .as_ref()
-            .map(|name| String::from_utf8_lossy(name.as_bytes()))
-            .unwrap_or_default();
+            .map_or_default(|name| String::from_utf8_lossy(name.as_bytes()));
         match paths.get(&lock.directory).and_then(Option::as_ref) {
             Some(above) => format!(
                 "/{}",

@@ -217,7 +217,7 @@ async fn change(admin: &Admin, arguments: &VolumeRequest, if_plain: IfPlain) -> 
     };
     let limits = arguments
         .limits
-        .applied_to(known.as_ref().map(|volume| volume.limits).unwrap_or_default());
+        .applied_to(known.as_ref().map_or_default(|volume| volume.limits));
     let inline = match arguments.inline {
         None => String::new(),
         Some(0) => ", no new inline files".to_owned(),

@@ -143,7 +143,7 @@ mod tests {
         assert!(read_end(&link, 100).is_err());
         assert_eq!(name_of("logs", Path::new("/a/../b.log")), "logs/a/b.log");
         // Files in /proc have no length.
-        assert!(!read_end(Path::new("/proc/version"), 100).unwrap().is_empty());
+        assert_ne!(read_end(Path::new("/proc/version"), 100).unwrap(), [0_u8; 0]);
     }
 
     #[tokio::test]

@@ -21,8 +21,7 @@ const KEYS: &str = "tab: rows by   s: sort   up, down, enter: look into a row   
 fn name_of(value: &impl ValueEnum) -> String {
     value
         .to_possible_value()
-        .map(|value| value.get_name().to_owned())
-        .unwrap_or_default()
+        .map_or_default(|value| value.get_name().to_owned())
 }
 
 fn next<T: ValueEnum + Copy + PartialEq>(value: T) -> T {

@@ -84,7 +84,7 @@ impl Chunks {
             avoid: &avoid,
             ..super::members::of_head((read.chain, read.inode), deadline, &String::new)
         };
-        let mut order = members(&table, &ask).map(|(_, order)| order).unwrap_or_default();
+        let mut order = members(&table, &ask).map_or_default(|(_, order)| order);
         prefer_near(&table, &self.location.read(), &mut order);
         order.sort_by_key(|&member| !self.network.is_connected(member));
 

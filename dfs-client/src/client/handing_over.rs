@@ -155,7 +155,7 @@ fn state_of(mount: &Mount, pages_since: Ticket) -> Handover {
                 handles: Vec::new(),
                 pages: Vec::new(),
                 has_error: false,
-                locks: known.as_ref().map(|known| known.table.clone()).unwrap_or_default(),
+                locks: known.as_ref().map_or_default(|known| known.table.clone()),
                 lockers: handle.file.lockers.holders(),
                 decides_locks: known.is_some_and(|known| known.decider == Decider::Mount),
             }

@@ -120,8 +120,7 @@ impl Mount {
         let start = file.layout.block_start(chunk, block);
         let shown = layers
             .top()
-            .map(|top| top.ranges.intersection(&(start..start + BLOCK).into()))
-            .unwrap_or_default();
+            .map_or_default(|top| top.ranges.intersection(&(start..start + BLOCK).into()));
         let mut bytes = vec![0; shown.span().map_or(0, |span| span.end - start) as usize];
         // These bytes are about to be written, so an old copy will not do.
         let reading = Reading {

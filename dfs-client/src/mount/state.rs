@@ -111,8 +111,7 @@ impl FileState {
             .attributes()
             .file
             .as_ref()
-            .map(|file| file.layers.clone())
-            .unwrap_or_default()
+            .map_or_default(|file| file.layers.clone())
     }
 
     pub(crate) fn reading(&self) -> Reading<'_> {

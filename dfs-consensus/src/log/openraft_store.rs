@@ -42,6 +42,7 @@ async fn blocking<R: Send + 'static>(
 }
 
 impl LogStore {
+    #[expect(clippy::result_large_err, reason = "openraft chooses the type")]
     async fn read(&self, from: u64, to: u64) -> Result<Vec<Entry>, StorageError> {
         if let Some(entries) = self.log.read_cached(from, to) {
             return Ok(entries);

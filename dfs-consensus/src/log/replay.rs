@@ -230,7 +230,7 @@ mod tests {
         // Mends the records that are still in their places; the checksum covers bytes 8 to 52.
         let mend = |bytes: &mut [u8]| {
             let records = bytes.get_mut(SEGMENT_HEADER_BYTES..).unwrap_or_default();
-            for record in records.chunks_exact_mut(record_bytes(4)) {
+            for record in records.as_chunks_mut::<{ record_bytes(4) }>().0 {
                 let sum = crc32c::crc32c(&record[8..52]);
                 record[4..8].copy_from_slice(&sum.to_le_bytes());
             }

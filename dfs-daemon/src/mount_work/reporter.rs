@@ -31,7 +31,7 @@ pub(crate) async fn run(client: Client, label: String) {
     // The first `sent` of them are to be repeated.
     let (mut intervals, mut sent) = (VecDeque::<Interval>::new(), 0);
     let (mut last_span, mut last_line) = (0, 0);
-    for sequence in 1.. {
+    for sequence in 1..=u64::MAX {
         ticker.tick().await;
         // Only `dfs top` needs the rows, and only while they are new.
         if let Some(last) = intervals.back_mut() {

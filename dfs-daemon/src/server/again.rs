@@ -155,7 +155,7 @@ mod tests {
 
     #[test]
     fn only_the_last_hour_counts() {
-        assert!(recent("", 10_000).is_empty());
+        assert_eq!(recent("", 10_000), [0_u64; 0]);
         assert_eq!(recent("100,6401,x,9000", 10_000), vec![6_401, 9_000]);
     }
 }

@@ -106,7 +106,7 @@ impl Answers {
                 self.names.lock().missing(thread, place);
                 let mut showing = self.client.showing();
                 // Inode 0 is the answer that the kernel may keep.
-                let nothing = convert::dot_attr(InodeId(0));
+                let nothing = convert::no_inode();
                 reply.entry(&showing.may_keep_missing(parent, name), &nothing, Generation(0));
             }
             Err(errno) => reply.error(errno),

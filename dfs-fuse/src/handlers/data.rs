@@ -5,7 +5,10 @@ use std::sync::Arc;
 use dfs_client::{Allocation, Seek, Sharing, SyncScope};
 use dfs_common::{FileHandleId, InodeId};
 use dfs_metrics::Count;
-use fuser::{Errno, LockOwner, ReplyData, ReplyEmpty, ReplyLseek, ReplyWrite, Request, WriteFlags};
+use fuser::{
+    Errno, FallocateFlags, LockOwner, ReplyCopyFileRange, ReplyData, ReplyEmpty, ReplyLseek, ReplyWrite, Request,
+    Whence, WriteFlags,
+};
 
 use super::Handlers;
 use crate::operation::Operation;
@@ -140,7 +143,7 @@ impl Handlers {
         handles: (FileHandleId, FileHandleId),
         (from, to): (u64, u64),
         length: u64,
-        reply: ReplyWrite,
+        reply: ReplyCopyFileRange,
     ) {
         if from != to || self.answers.privileged.contains(target) {
             return reply.error(Errno::EOPNOTSUPP);
@@ -159,7 +162,7 @@ impl Handlers {
         self.requests.serve(subject, work, move |result| match result {
             Ok(Some(bytes)) => {
                 file.inspect(|file| file.extend(to + bytes));
-                reply.written(bytes as u32);
+                reply.copied(bytes);
             }
             Ok(None) => reply.error(Errno::EOPNOTSUPP),
             Err(errno) => reply.error(errno),
@@ -209,11 +212,11 @@ impl Handlers {
         inode: InodeId,
         handle: FileHandleId,
         range: (u64, u64),
-        mode: i32,
+        mode: FallocateFlags,
         reply: ReplyEmpty,
     ) {
-        let keeps_size = mode & libc::FALLOC_FL_KEEP_SIZE != 0;
-        let (allocates, clears) = match mode & !libc::FALLOC_FL_KEEP_SIZE {
+        let keeps_size = mode.contains(FallocateFlags::FALLOC_FL_KEEP_SIZE);
+        let (allocates, clears) = match mode.bits() & !libc::FALLOC_FL_KEEP_SIZE {
             0 => (true, false),
             libc::FALLOC_FL_PUNCH_HOLE if keeps_size => (false, true),
             libc::FALLOC_FL_ZERO_RANGE => (true, true),
@@ -247,29 +250,23 @@ impl Handlers {
         self.serve_empty(subject, reply, work);
     }
 
-    /// The kernel sends only SEEK_DATA and SEEK_HOLE, and handles the others itself.
     pub(crate) fn lseek(
         &self,
         request: &Request,
         inode: InodeId,
         handle: FileHandleId,
-        (offset, whence): (i64, i32),
+        (offset, whence): (u64, Whence),
         reply: ReplyLseek,
     ) {
         let what = match whence {
-            libc::SEEK_DATA => Seek::Data,
-            libc::SEEK_HOLE => Seek::Hole,
-            _ => return reply.error(Errno::EINVAL),
-        };
-        let Ok(offset) = u64::try_from(offset) else {
-            return reply.error(Errno::ENXIO);
+            Whence::Data => Seek::Data,
+            Whence::Hole => Seek::Hole,
         };
         let client = self.client.clone();
         let subject = Subject::reading(request, Operation::Lseek, inode);
         let work = async move { client.seek(handle, offset, what).await };
         self.requests.serve(subject, work, move |result| match result {
-            // No file is longer than `i64::MAX` bytes.
-            Ok(Some(at)) => reply.offset(i64::try_from(at).unwrap_or(i64::MAX)),
+            Ok(Some(at)) => reply.offset(at),
             Ok(None) => reply.error(Errno::ENXIO),
             Err(errno) => reply.error(errno),
         });

@@ -91,15 +91,7 @@ impl Handlers {
         self.requests.serve(subject, work, move |result| match result {
             Ok((dots, listing)) => {
                 for (dot, offset, name) in &dots {
-                    let attr = convert::dot_attr(*dot);
-                    let _ = reply.add(
-                        attr.ino,
-                        *offset,
-                        name,
-                        &Duration::ZERO,
-                        &attr,
-                        answers.generation(*dot),
-                    );
+                    let _ = reply.add_without_attr(INodeNo(dot.get()), *offset, FileType::Directory, name);
                 }
                 let mut showing = answers.client.showing();
                 let (now, mut longest) = (Instant::now(), Duration::ZERO);
@@ -113,24 +105,19 @@ impl Handlers {
                         may_keep(&answers.client, &mut showing, Some((inode, name)), attributes)
                     };
                     longest = longest.max(ttl);
+                    let (number, listed) = (INodeNo(attributes.inode.get()), OsStr::from_bytes(name.as_bytes()));
                     // The entries may be from an earlier request, and the kernel would take an old
                     // length even without keeping it.
-                    let attr = if ttl.is_zero() {
-                        convert::withheld_attr(attributes)
+                    let is_full = if ttl.is_zero() {
+                        reply.add_without_attr(number, entry.cookie, convert::file_type(attributes.kind), listed)
                     } else {
                         answers.client.shows(attributes);
                         answers.privileged.note(attributes);
                         answers.wal.note(name, attributes.inode);
-                        answers.ids.attr(attributes)
+                        let (attr, generation) = (answers.ids.attr(attributes), answers.generation(attributes.inode));
+                        reply.add(entry.cookie, listed, &ttl, &attr, generation)
                     };
-                    if reply.add(
-                        INodeNo(attributes.inode.get()),
-                        entry.cookie,
-                        OsStr::from_bytes(name.as_bytes()),
-                        &ttl,
-                        &attr,
-                        answers.generation(attributes.inode),
-                    ) {
+                    if is_full {
                         break;
                     }
                     if !ttl.is_zero() {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use dfs_client::LockWait;
 use dfs_common::{ErrorCode, FileHandleId, InodeId};
-use fuser::{Errno, ReplyEmpty, ReplyLock, Request};
+use fuser::{Errno, LockType, ReplyEmpty, ReplyLock, Request};
 
 use super::Handlers;
 use crate::locks::{self, Lock, OnConflict};
@@ -28,7 +28,7 @@ impl Handlers {
             }
             Ok(None) => {
                 let (start, end) = locks::kernel_range(lock.range);
-                reply.locked(start, end, libc::F_UNLCK, 0);
+                reply.locked(start, end, LockType::Unlock, 0);
             }
             Err(errno) => reply.error(errno),
         });
@@ -46,11 +46,10 @@ impl Handlers {
         reply: ReplyEmpty,
     ) {
         let client = self.client.clone();
-        let call = locks::call_of(request.pid(), lock.range);
         let subject = Subject::reading(request, Operation::Setlk, inode);
         let answer = answer_empty(reply);
         let Some(kind) = lock.kind else {
-            let work = async move { client.unlock(handle, (call.family, lock.owner), lock.range).await };
+            let work = async move { client.unlock(handle, (lock.family, lock.owner), lock.range).await };
             return self.requests.serve(subject, work, answer);
         };
         if self.answers.wal.is_connection(inode, (lock.range, kind)) {
@@ -61,16 +60,16 @@ impl Handlers {
             });
         }
         let wait = match on_conflict {
-            OnConflict::Wait => call.wait,
+            OnConflict::Wait => locks::wait_of(lock.family, request.pid()),
             OnConflict::Fail => LockWait::Never,
         };
         let call = LockCall {
-            unique: request.unique().0,
+            unique: request.request_id().0,
             thread: request.pid(),
             uid: request.uid().unwrap_or(u32::MAX),
             inode,
             handle,
-            owner: (call.family, lock.owner, process),
+            owner: (lock.family, lock.owner, process),
             lock: (lock.range, kind),
             wait,
         };

@@ -295,7 +295,7 @@ impl Handlers {
         request: &Request,
         (parent, name): (InodeId, Result<ValidName>),
         new: Creation,
-        flags: i32,
+        flags: OpenFlags,
         set_id_bits: SetIdBits,
         reply: ReplyCreate,
     ) {
@@ -306,7 +306,7 @@ impl Handlers {
             Ok(name) => name,
             Err(error) => return reply.error(self.requests.refuse(subject, error)),
         };
-        let opener = self.opener(request, OpenFlags(flags), set_id_bits);
+        let opener = self.opener(request, flags, set_id_bits);
         let (mode, recent) = (opener.mode, Arc::clone(self.requests.recent()));
         let asked = recent.changed();
         let work = async move {
@@ -325,8 +325,15 @@ impl Handlers {
     }
 
     /// `O_TMPFILE`.
-    pub(crate) fn tmpfile(&self, request: &Request, parent: InodeId, new: Creation, flags: i32, reply: ReplyCreate) {
-        let opener = self.opener(request, OpenFlags(flags), SetIdBits::Keep);
+    pub(crate) fn tmpfile(
+        &self,
+        request: &Request,
+        parent: InodeId,
+        new: Creation,
+        flags: OpenFlags,
+        reply: ReplyCreate,
+    ) {
+        let opener = self.opener(request, flags, SetIdBits::Keep);
         let (subject, mode) = (Subject::reading(request, Operation::Tmpfile, parent), opener.mode);
         let work = async move {
             let created = opener

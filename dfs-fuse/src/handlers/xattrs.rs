@@ -1,7 +1,7 @@
 //! Extended attributes.
 
 use dfs_common::InodeId;
-use fuser::{Errno, ReplyEmpty, ReplyXattr, Request};
+use fuser::{Errno, ReplyEmpty, ReplyXattr, Request, XattrFlags};
 
 use super::Handlers;
 use crate::capabilities::AccessLists;
@@ -20,7 +20,7 @@ impl Handlers {
         request: &Request,
         inode: InodeId,
         (name, value): (&[u8], &[u8]),
-        flags: i32,
+        flags: XattrFlags,
         reply: ReplyEmpty,
     ) {
         if !self.has_xattr(name) {

@@ -158,7 +158,7 @@ impl Body for RequestBody {
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.incoming.as_ref().map(Body::size_hint).unwrap_or_default()
+        self.incoming.as_ref().map_or_default(Body::size_hint)
     }
 }
 

@@ -59,7 +59,7 @@ pub(super) fn allow(rules: &[CORSRule], asked: &CorsRequest) -> Option<HeaderMap
         ),
         (
             ACCESS_CONTROL_MAX_AGE,
-            rule.max_age_seconds.map(|it| it.to_string()).unwrap_or_default(),
+            rule.max_age_seconds.map_or_default(|it| it.to_string()),
         ),
         (
             VARY,

@@ -117,7 +117,6 @@ impl Gateway {
     }
 
     /// Serves until `stop`, and then until the requests in progress are answered.
-    #[must_use]
     pub fn serve(&self, listener: TcpListener, stop: CancellationToken) -> BoxFuture<'_, ()> {
         // Boxed, so that it is compiled here, with this crate's optimisation.
         Box::pin(self.live(listener, stop))

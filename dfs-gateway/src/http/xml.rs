@@ -49,7 +49,7 @@ fn decode(bytes: &[u8]) -> Option<String> {
         [0xff, 0xfe, ..] | [b'<', 0, ..] => return utf16(u16::from_le_bytes),
         [0xfe, 0xff, ..] | [0, b'<', ..] => return utf16(u16::from_be_bytes),
         _ => match Reader::from_reader(bytes).read_event() {
-            Ok(Event::Decl(it)) => latin1(&it.encoding().transpose().ok()?.unwrap_or_default()),
+            Ok(Event::Decl(it)) => it.encoding().transpose().ok()?.unwrap_or_default().into_owned(),
             _ => String::new(),
         },
     };
@@ -80,11 +80,11 @@ fn value(element: &str, text: &str) -> Option<String> {
 
 /// The only attribute with a meaning is the type of a grantee.
 fn write_start(start: &BytesStart<'_>, out: &mut String) -> Option<()> {
-    out.extend(["<", str::from_utf8(start.local_name().into_inner()).ok()?]);
+    out.extend(["<", start.local_name().into_inner()]);
     for attribute in start.attributes().with_checks(false) {
         let attribute = attribute.ok()?;
-        if attribute.key.local_name().into_inner() == b"type" {
-            let kind = escape(str::from_utf8(&attribute.value).ok()?);
+        if attribute.key.local_name().into_inner() == "type" {
+            let kind = escape(&*attribute.value);
             out.extend([" xsi:type=\"", &*kind, "\""]);
         }
     }
@@ -104,7 +104,7 @@ fn rewrite(document: &str) -> Option<String> {
             Event::Start(start) if open.len() < DEPTH_MAX && text.trim_ascii().is_empty() => {
                 write_start(&start, &mut out)?;
                 text.clear();
-                let name = str::from_utf8(start.local_name().into_inner()).ok()?;
+                let name = start.local_name().into_inner();
                 if open.last().is_some_and(|allowed| !is_among(name, allowed)) {
                     return None;
                 }
@@ -112,17 +112,17 @@ fn rewrite(document: &str) -> Option<String> {
                 is_leaf = true;
             }
             Event::End(end) if is_leaf || text.trim_ascii().is_empty() => {
-                let name = str::from_utf8(end.local_name().into_inner()).ok()?;
+                let name = end.local_name().into_inner();
                 out.extend([value(name, &text)?.as_str(), "</", name, ">"]);
                 text.clear();
                 open.pop()?;
                 is_leaf = false;
             }
-            Event::Text(it) => text.push_str(&it.xml10_content().ok()?),
-            Event::CData(it) => text.push_str(&it.xml10_content().ok()?),
+            Event::Text(it) => text.push_str(&it.xml10_content()),
+            Event::CData(it) => text.push_str(&it.xml10_content()),
             Event::GeneralRef(it) => match it.resolve_char_ref().ok()? {
                 Some(character) => text.push(character),
-                None => text.push_str(resolve_xml_entity(&it.decode().ok()?)?),
+                None => text.push_str(resolve_xml_entity(&it)?),
             },
             Event::Comment(_) | Event::Decl(_) | Event::PI(_) => {}
             Event::Eof if open.is_empty() && text.trim_ascii().is_empty() => return Some(out),

@@ -133,6 +133,7 @@ pub(super) async fn list(root: &Bucket, input: ListBucketsInput) -> S3Result<Lis
                 break 'pages;
             }
             buckets.push(dto::Bucket {
+                bucket_arn: None,
                 bucket_region: Some(region.clone()),
                 creation_date: Some(time(found.crtime)),
                 name: Some(name.to_owned()),
@@ -145,34 +146,4 @@ pub(super) async fn list(root: &Bucket, input: ListBucketsInput) -> S3Result<Lis
         owner: Some(root.owner(root.visitor.identity.uid)),
         prefix: input.prefix,
     })
-}
-
-/// Fails unless the caller may list the bucket.
-pub(super) async fn readable(bucket: &Bucket) -> S3Result<Attributes> {
-    let found = bucket
-        .stat(bucket.inode)
-        .await?
-        .ok_or_else(|| s3_error!(NoSuchBucket))?;
-    let inode = bucket.inode;
-    let found = bucket
-        .confirmed(found, NamespaceRead::GetAttributes { inode })
-        .await
-        .or_s3()?;
-    if !may_read(&found) {
-        // The group refuses that, and records the refusal.
-        let read = [NamespaceRead::ReadNames {
-            inode,
-            cookie: 0,
-            limit: 1,
-        }];
-        bucket
-            .client()
-            .read_uncached(&read)
-            .await
-            .or_s3()?
-            .pop()
-            .transpose()
-            .or_s3()?;
-    }
-    Ok(found)
 }

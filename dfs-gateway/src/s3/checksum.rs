@@ -218,6 +218,11 @@ macro_rules! with_checksum {
             checksum_crc64nvme: Checksum::value_if($checksum, Algorithm::Crc64nvme),
             checksum_sha1: Checksum::value_if($checksum, Algorithm::Sha1),
             checksum_sha256: Checksum::value_if($checksum, Algorithm::Sha256),
+            checksum_md5: None,
+            checksum_sha512: None,
+            checksum_xxhash128: None,
+            checksum_xxhash3: None,
+            checksum_xxhash64: None,
             $($field)*
         }
     }};

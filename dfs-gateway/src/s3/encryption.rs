@@ -175,8 +175,18 @@ async fn stored_default(bucket: &Bucket) -> S3Result<Option<Encryption>> {
     Ok(stored.filter(|it| !matches!(it, Encryption::Customer(_))))
 }
 
+fn blocks_a_kind(rule: &ServerSideEncryptionRule) -> bool {
+    let kinds = rule.blocked_encryption_types.iter();
+    kinds
+        .flat_map(|it| it.encryption_type.iter().flatten())
+        .any(|kind| kind.as_str() != "NONE")
+}
+
 /// `None` removes it.
 pub(super) async fn set_default(bucket: &Bucket, wanted: Option<&ServerSideEncryptionConfiguration>) -> S3Result<()> {
+    if wanted.is_some_and(|it| it.rules.iter().any(blocks_a_kind)) {
+        return Err(s3_error!(NotImplemented, "Kinds of encryption cannot be blocked"));
+    }
     let default = match wanted.map(|it| &it.rules[..]) {
         None => None,
         Some(
@@ -198,7 +208,7 @@ pub(super) async fn set_default(bucket: &Bucket, wanted: Option<&ServerSideEncry
 }
 
 pub(super) async fn default(bucket: &Bucket) -> S3Result<ServerSideEncryptionConfiguration> {
-    super::buckets::readable(bucket).await?;
+    super::readable::readable(bucket).await?;
     let (kind, kms_master_key_id) = match stored_default(bucket).await? {
         Some(Encryption::Kms(id)) => ("aws:kms", Some(id)),
         Some(_) => ("AES256", None),
@@ -211,7 +221,27 @@ pub(super) async fn default(bucket: &Bucket) -> S3Result<ServerSideEncryptionCon
     Ok(ServerSideEncryptionConfiguration {
         rules: vec![ServerSideEncryptionRule {
             apply_server_side_encryption_by_default: Some(rule),
+            blocked_encryption_types: None,
             bucket_key_enabled: None,
         }],
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use s3s::dto::BlockedEncryptionTypes;
+
+    use super::*;
+
+    #[test]
+    fn only_a_rule_that_names_a_kind_blocks_it() {
+        let blocking = |kind: &str| ServerSideEncryptionRule {
+            blocked_encryption_types: Some(BlockedEncryptionTypes {
+                encryption_type: Some(vec![kind.to_owned().into()]),
+            }),
+            ..Default::default()
+        };
+        assert!(blocks_a_kind(&blocking("SSE-C")));
+        assert!(!blocks_a_kind(&blocking("NONE")) && !blocks_a_kind(&ServerSideEncryptionRule::default()));
+    }
 }

@@ -122,7 +122,7 @@ pub(super) async fn second(bucket: &Bucket, input: ListObjectsV2Input) -> S3Resu
         contents: Some(contents(
             &page,
             encoding,
-            Some(bucket).filter(|_| input.fetch_owner == Some(true)),
+            (input.fetch_owner == Some(true)).then_some(bucket),
         )),
         common_prefixes: Some(encoding.prefixes(&page.prefixes)),
         delimiter: encoding.unless_empty(query.delimiter),

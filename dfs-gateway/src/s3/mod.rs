@@ -19,6 +19,7 @@ mod names;
 mod policy;
 mod protection;
 mod publish;
+mod readable;
 mod reads;
 mod record;
 mod settings;
@@ -64,6 +65,11 @@ pub(crate) fn service(store: &Arc<Store>, domain: Option<&str>) -> io::Result<S3
     );
     config.xml_max_body_size = XML_MAX_BYTES;
     (config.post_object_max_file_size, config.form_max_fields_size) = (0, 0);
+    // The gateway has limited the body and read the request already. `s3s` must see the same
+    // length and the same operation, whatever `x-id` says.
+    config.put_object_max_size = None;
+    config.normalize_content_length = false;
+    config.operation_id_routing = false;
     builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
 
     if let Some(domain) = domain {
@@ -101,6 +107,7 @@ impl S3 for Operations {
         )
         .await?;
         Ok(S3Response::new(dto::CreateBucketOutput {
+            bucket_arn: None,
             location: Some(format!("/{}", request.input.bucket)),
         }))
     }
@@ -112,7 +119,7 @@ impl S3 for Operations {
 
     async fn head_bucket(&self, request: S3Request<dto::HeadBucketInput>) -> Answer<dto::HeadBucketOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        buckets::readable(&bucket).await?;
+        readable::readable(&bucket).await?;
         Ok(S3Response::new(dto::HeadBucketOutput {
             bucket_region: Some(self.0.settings.region.clone()),
             ..dto::HeadBucketOutput::default()
@@ -138,13 +145,13 @@ impl S3 for Operations {
         request: S3Request<dto::GetBucketVersioningInput>,
     ) -> Answer<dto::GetBucketVersioningOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        buckets::readable(&bucket).await?;
+        readable::readable(&bucket).await?;
         Ok(S3Response::new(dto::GetBucketVersioningOutput::default()))
     }
 
     async fn get_bucket_acl(&self, request: S3Request<dto::GetBucketAclInput>) -> Answer<dto::GetBucketAclOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        acl::get(&bucket, &buckets::readable(&bucket).await?)
+        acl::get(&bucket, &readable::readable(&bucket).await?)
             .await
             .map(S3Response::new)
     }
@@ -165,7 +172,7 @@ impl S3 for Operations {
         request: S3Request<dto::GetBucketPolicyInput>,
     ) -> Answer<dto::GetBucketPolicyOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        buckets::readable(&bucket).await?;
+        readable::readable(&bucket).await?;
         let policy = Some(sharing::policy(&bucket, &request.input.bucket).await?);
         Ok(S3Response::new(dto::GetBucketPolicyOutput { policy }))
     }
@@ -193,7 +200,7 @@ impl S3 for Operations {
         request: S3Request<dto::GetBucketLifecycleConfigurationInput>,
     ) -> Answer<dto::GetBucketLifecycleConfigurationOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        buckets::readable(&bucket).await?;
+        readable::readable(&bucket).await?;
         Ok(S3Response::new(dto::GetBucketLifecycleConfigurationOutput {
             rules: Some(lifecycle::get(&bucket).await?),
             transition_default_minimum_object_size: None,
@@ -227,7 +234,7 @@ impl S3 for Operations {
         request: S3Request<dto::GetObjectLockConfigurationInput>,
     ) -> Answer<dto::GetObjectLockConfigurationOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        buckets::readable(&bucket).await?;
+        readable::readable(&bucket).await?;
         Err(error::not_set("ObjectLockConfigurationNotFoundError"))
     }
 
@@ -256,7 +263,7 @@ impl S3 for Operations {
         request: S3Request<dto::GetBucketOwnershipControlsInput>,
     ) -> Answer<dto::GetBucketOwnershipControlsOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        buckets::readable(&bucket).await?;
+        readable::readable(&bucket).await?;
         Err(error::not_set("OwnershipControlsNotFoundError"))
     }
 
@@ -265,7 +272,7 @@ impl S3 for Operations {
         request: S3Request<dto::GetBucketPolicyStatusInput>,
     ) -> Answer<dto::GetBucketPolicyStatusOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        buckets::readable(&bucket).await?;
+        readable::readable(&bucket).await?;
         Ok(S3Response::new(dto::GetBucketPolicyStatusOutput {
             policy_status: Some(dto::PolicyStatus {
                 is_public: Some(sharing::is_public(&bucket).await?),

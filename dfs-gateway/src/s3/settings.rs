@@ -8,8 +8,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::bucket::{Bucket, set_xattr};
-use super::buckets;
 use super::error::OrS3;
+use super::readable::readable;
 
 pub(super) const CORS: &[u8] = b"user.s3.cors";
 pub(super) const TAGS: &[u8] = b"user.s3.tags";
@@ -27,7 +27,7 @@ pub(super) async fn setting<T: DeserializeOwned>(client: &Client, bucket: InodeI
 
 /// For the caller to see. A session's caches would tell anybody that a bucket has no settings.
 pub(super) async fn shown<T: DeserializeOwned>(bucket: &Bucket, name: &[u8]) -> S3Result<Option<T>> {
-    buckets::readable(bucket).await?;
+    readable(bucket).await?;
     setting(bucket.client(), bucket.inode, name).await
 }
 

@@ -46,10 +46,7 @@ pub(super) fn of_set(set: Vec<Tag>, limit: usize) -> S3Result<Tags> {
 }
 
 pub(super) fn of_header(headers: &HeaderMap) -> S3Result<Tags> {
-    let text = headers
-        .get("x-amz-tagging")
-        .map(HeaderValue::as_bytes)
-        .unwrap_or_default();
+    let text = headers.get("x-amz-tagging").map_or_default(HeaderValue::as_bytes);
     checked(form_urlencoded::parse(text).into_owned(), OF_OBJECT_MAX)
 }
 

@@ -35,7 +35,7 @@ pub(super) fn of_staged(staged: Option<&Staged>, record: Record) -> Publication<
     Publication {
         content: staged.map(|it| (Content::Staged(it.inode()), it.end())),
         record: Record {
-            stamp: staged.map(|it| record::stamp(it.stamp())).unwrap_or_default(),
+            stamp: staged.map_or_default(|it| record::stamp(it.stamp())),
             ..record
         },
         staged,

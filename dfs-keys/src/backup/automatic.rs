@@ -128,11 +128,7 @@ impl KeyService {
                 let record = BackupRecord {
                     place: format!("keys:{}", old.directory),
                     at: self.now(),
-                    covers: self
-                        .backups
-                        .written(vault)
-                        .map(|it| it.covers.clone())
-                        .unwrap_or_default(),
+                    covers: self.backups.written(vault).map_or_default(|it| it.covers.clone()),
                 };
                 // Only the first piece fits into a command. The rest waits for another backup.
                 Change::of_backup(record).take(1)

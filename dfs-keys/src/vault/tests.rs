@@ -128,7 +128,7 @@ fn any_number_of_volumes_gets_a_new_master_key_while_volumes_come_and_go() {
         add(vault, &old, next..next + 100);
         vault.carry_out(Change::Ended(vec![(VolumeId(next - 9_000), VolumeId(next - 8_990))]));
         next += 100;
-        assert!(restored(vault) == *vault);
+        assert_eq!(restored(vault), *vault);
     });
     assert!(next > 10_000 && vault.staged.is_none());
     assert!(vault.volumes.iter().all(|(&id, volume)| volume.open(id, &new).is_ok()));
@@ -172,7 +172,7 @@ fn the_record_of_a_backup_fits_into_commands_however_much_it_covers() {
         assert!(codec::encode(&change).unwrap().len() < MAX_COMMAND_SIZE_BYTES / 2);
         vault.carry_out(change);
     }
-    assert!(vault.backups["here"] == record);
+    assert_eq!(vault.backups["here"], record);
 }
 
 #[test]

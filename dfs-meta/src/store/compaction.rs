@@ -371,7 +371,7 @@ mod tests {
         fn check(&self) {
             let (from, to) = EVERYTHING;
             let rows = self.1.scan(&from, &to, 10_000).unwrap();
-            assert!(self.0.scan(&from, &to, 10_000).unwrap() == rows);
+            assert_eq!(self.0.scan(&from, &to, 10_000).unwrap(), rows);
             assert_eq!(self.0.digest().unwrap().digest, from_scratch(&rows));
         }
     }

@@ -124,7 +124,7 @@ fn a_commit_that_is_stuck_halfway_stops_no_reader_and_a_start_completes_it() {
     assert!(answer.unwrap() < ROWS as usize, "the commit was not stuck");
     let started = SledStore::open(crashed.path(), Plain).unwrap();
     let rows = |store: &SledStore| store.scan(&[], &[0xff], usize::MAX).unwrap();
-    assert!(rows(&started) == rows(&store));
+    assert_eq!(rows(&started), rows(&store));
     assert_eq!(started.digest().unwrap(), store.digest().unwrap());
 }
 
@@ -199,7 +199,7 @@ impl Written {
         self.damaged(|bytes| {
             let windows = bytes.windows(value.len()).enumerate();
             let copies: Vec<usize> = windows.filter(|(_, it)| *it == value).map(|(at, _)| at).collect();
-            assert!(!copies.is_empty());
+            assert_ne!(copies, [0_usize; 0]);
             for at in copies {
                 bytes[at + value.len() / 2] ^= 0x10;
             }
@@ -295,7 +295,10 @@ fn blocks_have_the_rows_of_a_plain_map() {
                 key(below(&mut random, KEYS)),
                 below(&mut random, 200),
             );
-            assert!(store.scan(&from, &to, limit).unwrap() == model.scan(&from, &to, limit).unwrap());
+            assert_eq!(
+                store.scan(&from, &to, limit).unwrap(),
+                model.scan(&from, &to, limit).unwrap()
+            );
             assert_eq!(store.get(&from).unwrap(), model.get(&from).unwrap());
         }
         drop(store);
@@ -323,7 +326,7 @@ fn a_reader_finds_every_row_that_a_commit_does_not_change() {
         let mut found = store.scan(&[], &[0xff], usize::MAX).unwrap();
         assert!(found.is_sorted_by(|one, next| one.0 < next.0));
         found.retain(|row| row.1 == b"fixed");
-        assert!(found == fixed);
+        assert_eq!(found, fixed);
     };
     let is_done = AtomicBool::new(false);
     std::thread::scope(|scope| {

@@ -54,7 +54,7 @@ pub fn login(arguments: &LoginArgs) -> Outcome {
     };
     let (credentials, cluster) = Entrance::admitted(&applicant, &admission)?;
     credentials.save(&directory)?;
-    let user = admission.user.map(|user| user.to_string()).unwrap_or_default();
+    let user = admission.user.map_or_default(|user| user.to_string());
     files::replace(&directory.join(USER_FILE), &user)?;
     config::write(&path, &cluster)?;
     let (until, path) = (output::utc(credentials.identity().term.until), path.display());

@@ -57,7 +57,7 @@ async fn issue_of(client: &AdminClient, name: NodeName) -> Outcome<CertificateIs
 
 pub(crate) fn meta_issue(routing: &RoutingTable, name: NodeName) -> CertificateIssue {
     let place = routing.moved.get(&MetaId(name.number));
-    place.map(|place| place.issue).unwrap_or_default()
+    place.map_or_default(|place| place.issue)
 }
 
 async fn announce(client: &AdminClient, name: NodeName, address: SocketAddr, issue: CertificateIssue) -> Outcome<()> {

@@ -249,11 +249,11 @@ mod tests {
         assert!(!table.note(None, chunk(1), FoundBy::Scrub, "block 3".into()));
         assert_eq!(table.due(), [chunk(1)]);
         table.postpone(chunk(1));
-        assert!(table.due().is_empty());
+        assert_eq!(table.due(), []);
         assert!(table.lost(chunk(1)) && !table.lost(chunk(1)));
         assert_eq!(table.remembered()[0].outcome, DamageOutcome::Lost);
         assert_eq!((table.counts().open, table.counts().lost), (1, 1));
-        assert!(table.due().is_empty());
+        assert_eq!(table.due(), []);
         table.hurry();
         assert_eq!(table.due(), [chunk(1)]);
         assert_eq!((table.counts().open, table.counts().lost), (1, 0));

@@ -219,7 +219,7 @@ impl NodeNetwork {
                             other => matches!(other, MetaResponse::Routing(None)),
                         };
                         let has_moved_on = self.meta.lock().guess() != first;
-                        self.answered(Some(at).filter(|_| !(is_empty && has_moved_on)), response.routing());
+                        self.answered((!(is_empty && has_moved_on)).then_some(at), response.routing());
                         return Ok(response);
                     }
                     // A server of protocol 36 does not know this request, and is none the worse.

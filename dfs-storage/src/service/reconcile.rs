@@ -360,9 +360,14 @@ impl Pass<'_> {
 }
 
 /// The seals of a run whose part of the payload begins at `at`.
-fn seals<'a>(payload: &'a [u8], at: usize, run: &BlockRun) -> impl Iterator<Item = &'a [u8]> {
+fn seals<'a>(payload: &'a [u8], at: usize, run: &BlockRun) -> impl Iterator<Item = &'a [u8; SEAL_SIZE_BYTES]> {
     let end = at + run.blocks as usize * SEAL_SIZE_BYTES;
-    payload.get(at..end).unwrap_or_default().chunks_exact(SEAL_SIZE_BYTES)
+    payload
+        .get(at..end)
+        .unwrap_or_default()
+        .as_chunks::<SEAL_SIZE_BYTES>()
+        .0
+        .iter()
 }
 
 /// Checks a state that came over the network before it is used.

@@ -593,7 +593,8 @@ pub(super) fn block_checksum(
 /// [`payload_bytes`]).
 pub(super) fn blocks_of(payload: &[u8], blocks: u32) -> impl Iterator<Item = (&[u8], &[u8])> {
     let (seals, data) = payload.split_at(payload.len().min(blocks as usize * SEAL_SIZE_BYTES));
-    seals.chunks_exact(SEAL_SIZE_BYTES).zip(data.chunks(BLOCK_SIZE_BYTES))
+    let (seals, _) = seals.as_chunks::<SEAL_SIZE_BYTES>();
+    seals.iter().map(|seal| &seal[..]).zip(data.chunks(BLOCK_SIZE_BYTES))
 }
 
 /// Checksums of all blocks of a payload, as a record's meta holds them.
@@ -621,10 +622,10 @@ pub(super) fn first_rotten(
     payload: &[u8],
     sums: &[u8],
 ) -> Option<BlockIndex> {
-    let mut sums = sums.chunks_exact(CHECKSUM_BYTES);
+    let mut sums = sums.as_chunks::<CHECKSUM_BYTES>().0.iter();
     for (index, (seal, ciphertext)) in (first.0..).zip(blocks_of(payload, blocks)) {
         let sum = block_checksum(chunk, version, BlockIndex(index), seal, ciphertext);
-        if sums.next() != Some(&sum.to_le_bytes()[..]) {
+        if sums.next() != Some(&sum.to_le_bytes()) {
             return Some(BlockIndex(index));
         }
     }

@@ -29,9 +29,9 @@ fn bad_in(chunk: ChunkId, extent: &Extent, file: &SegmentFile, bad: &mut Vec<Blo
     let mut payload = vec![0; extent.payload_bytes()];
     let sums = read_unchecked(extent, file, &mut payload)?;
     let blocks = blocks_of(&payload, u32::from(extent.blocks));
-    for ((seal, ciphertext), (index, sum)) in blocks.zip((extent.first.0..).zip(sums.chunks_exact(CHECKSUM_BYTES))) {
+    for ((seal, ciphertext), (index, sum)) in blocks.zip((extent.first.0..).zip(sums.as_chunks::<CHECKSUM_BYTES>().0)) {
         let block = BlockIndex(index);
-        if block_checksum(chunk, extent.version, block, seal, ciphertext).to_le_bytes() == sum {
+        if block_checksum(chunk, extent.version, block, seal, ciphertext).to_le_bytes() == *sum {
             continue;
         }
         let length = ciphertext.len() as u32;

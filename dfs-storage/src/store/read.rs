@@ -221,7 +221,7 @@ pub(super) fn summarize(log: &Log, chunk: ChunkId, digest: DigestOf) -> Result<C
                     .map_err(|error| StoreError::io(format!("reading {}", segment_name(file.slot)), error))?;
             }
             let mut data = reads_data.then(|| blocks_of(&bytes, blocks));
-            for (position, seal) in bytes[..seals].chunks_exact(SEAL_SIZE_BYTES).enumerate() {
+            for (position, seal) in bytes[..seals].as_chunks::<SEAL_SIZE_BYTES>().0.iter().enumerate() {
                 let length = if position as u32 + 1 == blocks {
                     last
                 } else {

@@ -59,7 +59,7 @@ pub(super) fn recover(
         check_rebuildable(disk, &inventory.shard_files)?;
     }
     let lacks_segment = checkpoint.is_some_and(|it| has_lost_segment(&inventory, it));
-    let (mut replay, known, marked, checkpoint_bytes) = loaded.map(Loaded::into_parts).unwrap_or_default();
+    let (mut replay, known, marked, checkpoint_bytes) = loaded.map_or_default(Loaded::into_parts);
     let known_lost = known_losses(&index, &marked);
     inventory.durable = inventory.durable.max(replay.durable);
     inventory.next_sequence = inventory.next_sequence.max(replay.next_sequence);

@@ -21,7 +21,6 @@ struct Decoding<'b> {
 }
 
 impl Drop for Decoding<'_> {
-    #[expect(clippy::print_stderr, reason = "it belongs to the output of a failed test")]
     fn drop(&mut self) {
         if std::thread::panicking() {
             let hex = self.bytes.iter().fold(String::new(), |mut hex, byte| {

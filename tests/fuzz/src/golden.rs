@@ -2,7 +2,6 @@
 //!
 //! A line there has the bytes of a value in hexadecimal, and its `Debug` text. The bytes alone
 //! would still decode after two variants or two fields of the same shape were swapped.
-#![expect(clippy::expect_used, clippy::panic, reason = "helpers of tests fail by panicking")]
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;

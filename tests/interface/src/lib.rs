@@ -1,6 +1,5 @@
 //! Compares what the program offers with `tests/releases/interface.txt`, the list of everything
 //! that users' programs may rely on. A line is a section, a colon, and an item.
-#![expect(clippy::expect_used, reason = "helpers of tests fail by panicking")]
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};

@@ -1,6 +1,5 @@
 //! `cargo xtask sim`: runs seeds on every core and prints the results.
 #![allow(clippy::disallowed_methods, reason = "only the library is pure")]
-#![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command-line tool")]
 
 mod progress;
 mod seeds;

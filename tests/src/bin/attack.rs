@@ -5,7 +5,6 @@
 //! $ attack ~/.local/share/dfs/dev strangers handshakes      # one after the other
 //! $ attack ~/.local/share/dfs/dev --together --seconds 600  # all of them
 //! ```
-#![expect(clippy::print_stdout, reason = "a tool that measures")]
 
 use std::path::PathBuf;
 use std::process::ExitCode;

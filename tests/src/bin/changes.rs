@@ -6,7 +6,6 @@
 //! attribute, which clients do not cache.
 //!
 //! `cargo xtask long changes [--rate N] [--reads N]`, as root, on an idle machine.
-#![expect(clippy::print_stdout, reason = "a tool that measures")]
 
 use std::path::Path;
 use std::time::Duration;

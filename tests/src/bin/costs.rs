@@ -1,5 +1,4 @@
 //! Prints what small operations cost. `bench/costs --small` runs it.
-#![expect(clippy::print_stdout, reason = "a tool that measures")]
 
 use anyhow::Result;
 use clap::Parser;

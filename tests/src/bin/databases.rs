@@ -1,5 +1,4 @@
 //! `cargo xtask long databases`: runs databases on a mount through power cuts of all servers.
-#![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command-line tool")]
 
 use std::path::PathBuf;
 use std::process::ExitCode;

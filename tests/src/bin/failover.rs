@@ -5,12 +5,6 @@
 //! namespace per server. Each run appends one line of JSON to the file of results, so an
 //! interrupted series continues where it stopped. At the end, it prints the file as a table. Needs
 //! root for the namespaces.
-#![expect(
-    clippy::print_stdout,
-    clippy::panic,
-    clippy::expect_used,
-    reason = "a tool for people; what goes wrong is shown and ends it"
-)]
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

@@ -1,5 +1,4 @@
 //! `cargo xtask faults`: runs faults from seeds, for as long as one likes.
-#![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command-line tool")]
 
 use std::path::PathBuf;
 use std::process::ExitCode;

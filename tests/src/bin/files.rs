@@ -5,7 +5,6 @@
 //! prints the slowest of these calls.
 //!
 //! `cargo xtask long files [--files N]`, as root, on an idle machine.
-#![expect(clippy::print_stdout, reason = "a tool that measures")]
 
 use std::path::Path;
 use std::process::Command;

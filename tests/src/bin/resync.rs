@@ -4,7 +4,6 @@
 //!
 //! `cargo run --release -p dfs-tests --bin resync [MIB]`, as root, on a machine with nothing else
 //! to do.
-#![expect(clippy::print_stdout, clippy::expect_used, reason = "a tool that measures")]
 
 use std::fs::{self, File, OpenOptions};
 use std::io::Write;

@@ -3,7 +3,6 @@
 //! disk use of every server.
 //!
 //! `cargo xtask long turnover [--files N]`, as root, on a machine with nothing else to do.
-#![expect(clippy::print_stdout, clippy::expect_used, reason = "a tool that measures")]
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;

@@ -331,7 +331,6 @@ fn strike(cluster: &mut HostCluster, subjects: &mut [Subject], stop: &AtomicBool
 }
 
 fn say(line: &str) {
-    #[expect(clippy::print_stderr, reason = "a long run says where it is")]
     {
         eprintln!("{line}");
     }

@@ -396,7 +396,6 @@ fn heal(cluster: &mut HostCluster, report: &mut Report, victims: &[usize], toget
 }
 
 fn say(line: &str) {
-    #[expect(clippy::print_stderr, reason = "a long run says where it is")]
     {
         eprintln!("{line}");
     }

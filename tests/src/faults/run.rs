@@ -190,7 +190,6 @@ impl Runner<'_> {
 
     fn say(&self, line: &str) {
         if self.options.loud {
-            #[expect(clippy::print_stderr, reason = "asked for")]
             {
                 eprintln!("{:>7.1} s  {line}", self.began.elapsed().as_secs_f64());
             }

@@ -1,5 +1,4 @@
 //! Short fault runs with every kind of fault and two seeds. For longer ones: `cargo xtask faults`.
-#![expect(clippy::print_stdout, reason = "a failure shows its schedule")]
 
 use std::path::PathBuf;
 
@@ -51,6 +50,6 @@ fn power_cuts_in_a_row_lose_nothing_that_was_synced() {
         after_loss: power::AfterLoss::Stop,
     });
     println!("{report}");
-    assert!(report.failures.is_empty());
+    assert_eq!(report.failures, [""; 0]);
     assert!(report.cuts >= 2, "{} cuts only", report.cuts);
 }

@@ -1,5 +1,4 @@
 //! One of two mounts is killed, stopped or cut off while it has leases and data that is not sent.
-#![expect(clippy::print_stdout, reason = "the figures are for whoever runs this")]
 
 use std::fs::{self, OpenOptions};
 use std::io::{BufRead, BufReader, Write};

@@ -1,6 +1,5 @@
 //! Two mounts whose programs read through the kernel's page cache, with files that stay open and
 //! writes that are not synced.
-#![expect(clippy::print_stdout, reason = "the figures are for whoever runs this")]
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{BufRead, BufReader, Write};

@@ -17,7 +17,6 @@ fn two_power_cuts_of_all_servers_lose_nothing_that_was_synced() {
     cut_power(2);
 }
 
-#[expect(clippy::print_stdout, reason = "a failure shows its report")]
 fn cut_power(events: u64) {
     let report = power::run(&power::Options {
         seed: 2,
@@ -29,6 +28,6 @@ fn cut_power(events: u64) {
         after_loss: AfterLoss::GoOn,
     });
     println!("{report}");
-    assert!(report.failures.is_empty());
+    assert_eq!(report.failures, [""; 0]);
     assert!(report.events >= 2, "{} events only", report.events);
 }

@@ -1,5 +1,4 @@
 //! Third-party test suites of file systems. `cargo xtask` installs them.
-#![expect(clippy::print_stdout, reason = "the figures are for whoever runs this")]
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -59,7 +58,7 @@ fn pjdfstest_except(cluster: &DevCluster, mount: &Path, patterns: &[&str], may_f
         others.join("\n")
     );
     let summary = others.iter().find(|line| line.starts_with("Summary"));
-    summary.map(ToString::to_string).unwrap_or_default()
+    summary.map_or_default(ToString::to_string)
 }
 
 /// `pjdfstest` checks every errno and every time that POSIX demands of calls with names and

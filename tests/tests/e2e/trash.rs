@@ -45,7 +45,7 @@ fn a_removed_tree_comes_back_with_its_data() {
             panic!("{different}");
         }
     }
-    assert!(list(&cluster, &first).is_empty());
+    assert_eq!(list(&cluster, &first), Vec::<serde_json::Value>::new());
 
     // A file that lived for a moment, an overwritten one, and one removed twice.
     let file = home.join("file");
@@ -79,8 +79,8 @@ fn the_trash_is_emptied_by_time_and_by_hand() {
         fs::write(directory.join("file"), "data").unwrap();
         fs::remove_file(directory.join("file")).unwrap();
     }
-    assert!(!list(&cluster, &mount).is_empty());
-    assert!(list(&cluster, &none).is_empty());
+    assert_ne!(list(&cluster, &mount), Vec::<serde_json::Value>::new());
+    assert_eq!(list(&cluster, &none), []);
     let is_gone = || list(&cluster, &short).is_empty();
     assert!((0..100).any(|_| is_gone() || {
         thread::sleep(Duration::from_millis(200));
@@ -93,5 +93,5 @@ fn the_trash_is_emptied_by_time_and_by_hand() {
     let _ = cluster
         .admin(&["trash", "empty", mount.to_str().unwrap()])
         .expect_ok("trash empty");
-    assert!(list(&cluster, &mount).is_empty());
+    assert_eq!(list(&cluster, &mount), Vec::<serde_json::Value>::new());
 }

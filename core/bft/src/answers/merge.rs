@@ -198,7 +198,7 @@ fn heartbeat(own: &mut HeartbeatAnswer, all: &[&HeartbeatAnswer]) -> usize {
         routing: common(&all.iter().map(|it| &it.routing).collect::<Vec<_>>(), QUORUM)
             .cloned()
             .flatten(),
-        timing: agreed.map(|it| it.1).unwrap_or_default(),
+        timing: agreed.map_or_default(|it| it.1),
         retire: shared(&all.iter().map(|it| &it.retire).collect::<Vec<_>>(), WITNESSES),
         full: shared(&all.iter().map(|it| &it.full).collect::<Vec<_>>(), WITNESSES)
             .into_iter()

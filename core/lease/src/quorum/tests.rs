@@ -239,6 +239,6 @@ fn a_write_lease_outlives_a_member_and_is_recalled_if_two_granters_are_left() {
         mount.answer();
         mount.answer();
         assert_eq!((mount.last.kept, mount.last.write_leases.len()), (true, recalls));
-        assert!(mount.returned_to().is_empty());
+        assert_eq!(mount.returned_to(), [0_usize; 0]);
     }
 }

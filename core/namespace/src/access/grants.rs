@@ -369,8 +369,7 @@ impl<V: View> Checker<'_, V> {
         let (what, row) = ("change the grants of", self.view.inode(inode)?);
         let before = self
             .xattr(inode, &row, name)?
-            .map(|it| Grants::stored(&it.value))
-            .unwrap_or_default();
+            .map_or_default(|it| Grants::stored(&it.value));
         let after = Grants::parse(value).map_err(OpError::Answer)?;
         if ![0, before.revision.wrapping_add(1)].contains(&after.revision) {
             return Err(ErrorCode::ConditionFailed.into());

@@ -52,7 +52,7 @@ pub(crate) fn share<S: Rows + ?Sized>(
     }
     let mut ranges = match backing.layers.top() {
         Some(top) if top.base != share.base => return Err(refused("it is a clone of other data").into()),
-        top => top.map(|top| top.ranges.clone()).unwrap_or_default(),
+        top => top.map_or_default(|top| top.ranges.clone()),
     };
     ranges.insert(range.clone());
     let has_holes = range.start > *length_bytes || layer.holes == Holes::Possible;

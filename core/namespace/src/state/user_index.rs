@@ -77,7 +77,7 @@ pub(super) fn update<S: Rows + ?Sized>(
         return Ok(());
     }
     let (old, new) = (
-        before.map(|it| attributes(hasher, it)).unwrap_or_default(),
+        before.map_or_default(|it| attributes(hasher, it)),
         attributes(hasher, after),
     );
     let key = |prefix: &[u8]| [prefix, &after.id.0.to_be_bytes()].concat();

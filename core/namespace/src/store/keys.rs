@@ -220,7 +220,7 @@ pub fn volume_of(key: &[u8]) -> Option<VolumeId> {
 }
 
 pub fn outcome(id: UpdateId) -> Vec<u8> {
-    [&[b'O'][..], &id.0].concat()
+    [&b"O"[..], &id.0].concat()
 }
 
 pub fn request(place: u64) -> Vec<u8> {
@@ -372,11 +372,11 @@ pub fn inode_allowances(volume: VolumeId) -> (Vec<u8>, Vec<u8>) {
 }
 
 pub fn token(id: TokenId) -> Vec<u8> {
-    [&[b'j'][..], &id.0].concat()
+    [&b"j"[..], &id.0].concat()
 }
 
 /// How the keys of all proofs begin.
-pub const PROOFS: [u8; 1] = [b'J'];
+pub const PROOFS: [u8; 1] = *b"J";
 
 pub fn proof(id: TokenId) -> Vec<u8> {
     [&PROOFS[..], &id.0].concat()
@@ -392,7 +392,7 @@ pub fn token_of(key: &[u8]) -> Option<TokenId> {
 }
 
 pub fn user_name(hash: &[u8; 16]) -> Vec<u8> {
-    [&[b'n'][..], hash].concat()
+    [&b"n"[..], hash].concat()
 }
 
 /// A segment of the audit trail.
@@ -503,7 +503,7 @@ pub fn snapshot(id: SnapshotId) -> Vec<u8> {
 
 /// Sorts before every saved version of the row.
 pub fn saved_rows(volume: VolumeId, key: &[u8]) -> Vec<u8> {
-    [&[b'S'][..], &volume.0.to_be_bytes(), key].concat()
+    [&b"S"[..], &volume.0.to_be_bytes(), key].concat()
 }
 
 pub fn saved(volume: VolumeId, key: &[u8], id: SnapshotId) -> Vec<u8> {
@@ -517,7 +517,7 @@ pub fn split_saved(key: &[u8]) -> Option<(&[u8], SnapshotId)> {
 }
 
 pub fn saved_mark(id: SnapshotId, key: &[u8]) -> Vec<u8> {
-    [&[b'U'][..], &id.0.to_be_bytes(), key].concat()
+    [&b"U"[..], &id.0.to_be_bytes(), key].concat()
 }
 
 /// The original key in a mark.

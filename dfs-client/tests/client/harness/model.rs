@@ -363,7 +363,7 @@ impl File {
                 if std::mem::take(&mut event.shaky) {
                     // What others read in the meantime may have lacked it.
                     event.published = Some(to);
-                    event.reported = Some(to).filter(|_| !data_only);
+                    event.reported = (!data_only).then_some(to);
                 }
                 event.doubtful = false;
                 event.landed = event.landed.or(Some(to));

@@ -72,7 +72,7 @@ impl KeyReports {
                 ("trusted hosts", fill.hosts as usize, FIRST_USER as usize - 1),
             ])
         };
-        self.fill.map(of).unwrap_or_default()
+        self.fill.map_or_default(of)
     }
 
     fn term(&mut self, number: u64, now: Moment) -> &mut Term {

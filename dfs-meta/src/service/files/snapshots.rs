@@ -180,9 +180,7 @@ impl Shared {
             .unwrap_or_default()
             .into_iter()
             .find(|info| info.session == session);
-        let label = info
-            .map(|info| info.label.escape_debug().to_string())
-            .unwrap_or_default();
+        let label = info.map_or_default(|info| info.label.escape_debug().to_string());
         Refusal::Unpaused { session, label, why }.into()
     }
 

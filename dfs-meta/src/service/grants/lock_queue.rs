@@ -145,13 +145,13 @@ mod tests {
             let before = queue.ask(now, FILE, WaitId(number), lock(number));
             before.iter().map(|lock| lock.owner.number).collect()
         };
-        assert!(ask(&mut queue, 0, 1).is_empty());
+        assert_eq!(ask(&mut queue, 0, 1), [0_u64; 0]);
         assert_eq!(ask(&mut queue, 1, 2), [1]);
         assert_eq!(ask(&mut queue, 100, 3), [1, 2]);
-        assert!(ask(&mut queue, 100, 1).is_empty());
+        assert_eq!(ask(&mut queue, 100, 1), [0_u64; 0]);
         assert_eq!(ask(&mut queue, 220, 3), [1], "the second call was interrupted");
         queue.got(FILE, &lock(1));
-        assert!(ask(&mut queue, 221, 3).is_empty());
+        assert_eq!(ask(&mut queue, 221, 3), [0_u64; 0]);
         assert_eq!(ask(&mut queue, 222, 1), [3], "who comes again is last");
         let now = start + Duration::from_millis(222);
         assert_eq!(queue.before(now, FILE, &lock(4)), [lock(3), lock(1)]);

@@ -260,7 +260,7 @@ impl Suspects {
         if !takes_part || !can_be_missed {
             return;
         }
-        let signs = self.said.get(&node).map(|said| said.signs.clone()).unwrap_or_default();
+        let signs = self.said.get(&node).map_or_default(|said| said.signs.clone());
         let times = self.times.get(&node).map_or(0, |&(times, _)| times);
         let pause_ms = ASIDE.after_ms(times);
         let reason = format!(

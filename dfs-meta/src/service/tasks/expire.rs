@@ -25,7 +25,7 @@ const PROPOSE_DEADLINE: Duration = Duration::from_secs(5);
 const BATCH_MAX: usize = 256;
 
 pub(in crate::service) async fn run(shared: Arc<Shared>) {
-    for round in 1.. {
+    for round in 1..=u64::MAX {
         dfs_tasks::beat::pause(EVERY).await;
         if let Err(e) = once(&shared, round).await {
             warn!(error = %e, "sessions could not be ended or cleaned up; tried again");

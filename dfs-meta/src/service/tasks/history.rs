@@ -43,7 +43,7 @@ impl KeepHistory {
             shared.reports.lock().history.merge(&saved);
         }
         let work = async {
-            for round in 0_u64.. {
+            for round in 0..=u64::MAX {
                 tokio::time::sleep(ROUND).await;
                 let (now_s, is_whole) = (shared.now_s(), round.is_multiple_of(ROUNDS));
                 note_capacity(&shared, now_s);

@@ -374,6 +374,6 @@ async fn copies_of_a_conversion_all_succeed() {
         world.call(ADMIN, sent.all.remove(0).1).await,
         MetaResponse::Administered
     );
-    assert!(rows(&world) == before);
+    assert_eq!(rows(&world), before);
     world.stop().await;
 }

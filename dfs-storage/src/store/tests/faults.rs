@@ -212,8 +212,7 @@ fn foreign_and_newer_stores_are_refused_with_a_reason() {
     let refusal = |disk: &SimDisk, options: StoreOptions| {
         ChunkStore::open(Arc::new(disk.clone()), options)
             .err()
-            .map(|error| error.to_string())
-            .unwrap_or_default()
+            .map_or_default(|error| error.to_string())
     };
     let foreign = StoreOptions {
         cluster: ClusterId([8; 16]),

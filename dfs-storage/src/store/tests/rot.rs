@@ -364,11 +364,11 @@ fn either_superblock_is_made_from_the_other() {
         }
     }
     let (store, report) = open(&disk, 24);
-    assert!(report.rebuilt.is_empty());
+    assert_eq!(report.rebuilt, [""; 0]);
     disk.rot("checkpoint", 100, 1);
     disk.rot("superblock", 30, 1);
     assert_eq!(store.check_files().unwrap().len(), 2);
-    assert!(store.check_files().unwrap().is_empty());
+    assert_eq!(store.check_files().unwrap(), [""; 0]);
 }
 
 /// A chunk of six blocks in three writes, and another one that shares the log.
@@ -407,7 +407,7 @@ fn rotten_blocks_are_mended_from_another_store_and_stay_so() {
         let copy = whole.read(chunk(0), run.first, run.blocks).unwrap();
         assert_eq!(store.mend(chunk(0), &copy.runs, &copy.payload).unwrap(), 1);
     }
-    assert!(store.bad_blocks(chunk(0)).unwrap().is_empty());
+    assert_eq!(store.bad_blocks(chunk(0)).unwrap(), []);
     assert_eq!(contents(&store), model);
     store.sync().unwrap();
     drop(store);

@@ -175,5 +175,5 @@ fn a_store_at_rest_gives_its_room_back() {
     write(&store, &mut model, 20_000, 64);
     store.sync().unwrap();
     drop(store);
-    assert!(contents(&open()) == model);
+    assert_eq!(contents(&open()), model);
 }

@@ -69,7 +69,7 @@ fn the_log_is_found_in_segments_that_were_used_again_since_the_checkpoint() {
         assert_eq!(contents(&store), model);
         assert_eq!(header_checks(&store).is_empty(), lose_list);
         drop(store);
-        assert!(!header_checks(&open_with(&crashed, &by_hand()).0).is_empty());
+        assert_ne!(header_checks(&open_with(&crashed, &by_hand()).0), []);
     }
 }
 
@@ -103,7 +103,7 @@ fn a_damaged_header_that_the_start_has_skipped_is_restored_later() {
     let model = listed(&disk).1;
     disk.rot("segment-00000003", 50, 2);
     let (store, report) = open_with(&disk, &by_hand());
-    assert!(report.rebuilt.is_empty());
+    assert_eq!(report.rebuilt, [""; 0]);
     let found = header_checks(&store);
     assert_eq!(found.iter().filter(|&it| *it != HeaderCheck::Sound).count(), 1);
     drop(store);

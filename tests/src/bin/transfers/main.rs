@@ -64,10 +64,7 @@ fn main() -> Result<()> {
     for &bug in Bug::value_variants() {
         let found = play(&arguments, Some(bug))?.check().err();
         ensure!(found.is_some(), "{bug:?} is not found");
-        println!(
-            "{bug:?} is found: {}",
-            found.map(|it| it.to_string()).unwrap_or_default()
-        );
+        println!("{bug:?} is found: {}", found.map_or_default(|it| it.to_string()));
     }
     Ok(())
 }

@@ -6,7 +6,6 @@
 //! on a new gateway, which has to fetch the keys of each volume, and again when it has them all.
 //!
 //! `cargo xtask long users [--users N] [--meta 1] [--keep DIR]`, as root, on an idle machine.
-#![expect(clippy::print_stdout, reason = "a tool that measures")]
 
 mod s3;
 

@@ -90,7 +90,9 @@ impl Shape {
             return Part::Zero;
         }
         let words: Vec<u64> = found
-            .chunks_exact(WORD_BYTES)
+            .as_chunks::<WORD_BYTES>()
+            .0
+            .iter()
             .map(|word| word.iter().rev().fold(0, |all, byte| all << 8 | u64::from(*byte)))
             .collect();
         let seq_of = |(place, word): (usize, &u64)| {

@@ -3,7 +3,6 @@
 //! `tests/releases/clusters/COMMIT` has clusters that a release wrote, and what that release said
 //! about them. They run in a network namespace, where their ports are free, and with their clock
 //! set to the day on which they were written, when their certificates and tokens are valid.
-#![expect(clippy::print_stdout, reason = "a failure shows the cluster's logs")]
 
 mod describe;
 mod site;

@@ -94,7 +94,7 @@ impl<'a, S: Store> History<'a, S> {
 
     /// Whether the reader's paths begin at or below this directory.
     pub(super) fn is_origin(&mut self, directory: InodeId, record: u64) -> OpResult<bool> {
-        let mut at = Some(self.query.directory).filter(|_| self.query.paths == PathOrigin::Watched);
+        let mut at = (self.query.paths == PathOrigin::Watched).then_some(self.query.directory);
         for _ in 0..DEPTH_MAX {
             let Some(below) = at.filter(|&at| at != directory) else {
                 break;

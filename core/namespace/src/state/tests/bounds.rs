@@ -130,7 +130,7 @@ fn a_table_is_reported_from_four_fifths_on() {
     let (mut bench, volumes) = with_volumes(37, 128);
     let near = |bench: &Bench| -> Vec<_> { bench.state.near_limits().unwrap().iter().map(|it| it.what).collect() };
     assert!((0..102).all(|_| take(&mut bench, &volumes)));
-    assert!(near(&bench).is_empty());
+    assert_eq!(near(&bench), [""; 0]);
     assert!(take(&mut bench, &volumes));
     assert_eq!(near(&bench), ["snapshots"]);
 }

@@ -88,7 +88,7 @@ fn the_policy_decides_and_the_same_question_has_the_same_answer() {
     let mut bench = Bench::new();
     let lww = bench.file_with(TOP, "lww", ConflictPolicy::LastWriteWins);
     assert_eq!(bench.diverged(divergence(lww, 5, &[])), Verdict::Adopt, "merely ahead");
-    assert!(bench.conflicts().is_empty());
+    assert_eq!(bench.conflicts(), []);
     let before = bench.stat(lww).unwrap();
     bench.reconciled(lww, None);
     let after = bench.stat(lww).unwrap();
@@ -144,12 +144,12 @@ fn the_policy_decides_and_the_same_question_has_the_same_answer() {
         Verdict::Adopt,
         "another write"
     );
-    assert!(
+    assert_eq!(
         bench
             .resolve(both, ConflictId(999_999), Resolution::Other)
             .unwrap_err()
-            .code
-            == ErrorCode::NotFound
+            .code,
+        ErrorCode::NotFound
     );
 
     assert_eq!(

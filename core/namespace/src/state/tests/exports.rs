@@ -210,6 +210,6 @@ fn an_export_does_not_wait_for_an_applier() {
     std::thread::scope(|scope| {
         let _stalled = state.applying.lock();
         scope.spawn(move || done.send(export(state).0));
-        assert!(!on_done.recv_timeout(PATIENCE).unwrap().is_empty());
+        assert_ne!(on_done.recv_timeout(PATIENCE).unwrap(), []);
     });
 }

@@ -191,7 +191,7 @@ fn a_file_without_a_name_may_get_one_as_long_as_it_is_there() {
     assert_eq!((made.nlink, made.mode), (0, 0o600));
     assert_eq!(bench.state.counts().orphans, before.orphans + 1);
     assert_eq!(bench.state.counts().inodes, before.inodes);
-    assert!(bench.list(TOP, 10).is_empty());
+    assert_eq!(bench.list(TOP, 10), []);
     assert_eq!(bench.link(made.inode, TOP, "named").unwrap().nlink, 1);
     assert_eq!(bench.lookup(TOP, "named").unwrap().inode, made.inode);
     assert_eq!(bench.state.counts().orphans, before.orphans);

@@ -203,11 +203,11 @@ fn a_token_ends_with_its_time() {
     let (id, token) = place.issue((Some(alice), None), (open, "read"), None).unwrap();
     let session = place.open_with(alice, id).unwrap();
     let refused = |place: &Fixture, at| place.bench.state.refused_sessions(at).unwrap();
-    assert!(refused(&place, token.issued).is_empty());
+    assert_eq!(refused(&place, token.issued), []);
     assert_eq!(refused(&place, token.until), [session]);
     let info = place.bench.state.tokens(Some(alice)).unwrap().remove(0);
     assert_eq!((info.path.as_str(), info.user.as_str()), ("/projects/open", "alice"));
-    assert!(place.bench.state.tokens(Some(place.bob)).unwrap().is_empty());
+    assert_eq!(place.bench.state.tokens(Some(place.bob)).unwrap(), []);
     assert_eq!(
         place.bench.state.token_signer().unwrap(),
         Some(vec![1]),

@@ -131,7 +131,7 @@ fn a_tree_comes_back_as_it_was() {
     let left: Vec<TrashId> = bench.trash().iter().map(|entry| entry.id).collect();
     assert_eq!(left, [trash[2].id, trash[3].id]);
     bench.empty(left);
-    assert!(bench.trash().is_empty());
+    assert_eq!(bench.trash(), []);
     assert_eq!(
         (bench.state.counts().inodes, bench.list(TOP, 10).len()),
         (inodes, before)
@@ -150,7 +150,7 @@ fn only_the_last_name_counts_and_only_where_the_directory_says_so() {
     let file = bench.create(TOP, "a").unwrap().inode;
     bench.link(file, TOP, "b").unwrap();
     bench.unlink(TOP, "a").unwrap();
-    assert!(bench.trash().is_empty());
+    assert_eq!(bench.trash(), []);
     bench.create(TOP, "c").unwrap();
     bench.change(rename("c", "b")).unwrap();
     let trash = bench.trash();
@@ -166,7 +166,7 @@ fn only_the_last_name_counts_and_only_where_the_directory_says_so() {
     };
     bench.change(NamespaceOp::SetPolicy { inode: TOP, change }).unwrap();
     bench.unlink(TOP, "d").unwrap();
-    assert!(bench.trash().is_empty());
+    assert_eq!(bench.trash(), []);
     assert_eq!(bench.state.counts().orphans, 1);
 }
 
@@ -186,7 +186,7 @@ fn what_leaves_the_trash_is_purged() {
     assert_eq!(both, [trash[0].id, trash[1].id]);
     bench.empty(both.clone());
     bench.empty(both);
-    assert!(bench.trash().is_empty());
+    assert_eq!(bench.trash(), []);
     assert_eq!(bench.state.counts().orphans, 1);
     assert_eq!(bench.submit(CommandKind::Purged { inodes: vec![file] }), Outcome::Done);
     assert_eq!(bench.stat(file), Err(ErrorCode::StaleInode));

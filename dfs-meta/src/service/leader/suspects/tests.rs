@@ -123,7 +123,7 @@ fn a_node_that_nobody_hears_at_its_old_address_returns_with_its_new_one() {
     assert_eq!(world.aside(), [3]);
     world.renumber(3);
     world.beat();
-    assert!(world.aside().is_empty());
+    assert_eq!(world.aside(), [0_u32; 0]);
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn who_comes_back_is_not_judged_by_what_was_said_of_its_dead_process() {
     );
     world.unheard_for(3, &[2], 5_000);
     world.beats(5);
-    assert!(world.aside().is_empty());
+    assert_eq!(world.aside(), [0_u32; 0]);
     // A report about the present process counts.
     let signs = world.signs.get_mut(&3).unwrap();
     signs.unheard[0].process = Incarnation(2);
@@ -189,7 +189,7 @@ fn of_two_that_do_not_hear_each_other_one_leaves_and_comes_back_when_they_do() {
     world.beats(9);
     assert_eq!(world.aside(), [2], "not at the first word");
     world.beats(3);
-    assert!(world.aside().is_empty());
+    assert_eq!(world.aside(), [0_u32; 0]);
 }
 
 #[test]
@@ -296,14 +296,14 @@ fn a_slow_node_stands_aside_after_some_heartbeats_and_longer_each_time() {
     world.beats(98);
     assert_eq!(world.aside(), [3]);
     world.beats(2);
-    assert!(world.aside().is_empty());
+    assert_eq!(world.aside(), [0_u32; 0]);
     world.beats(3);
     assert_eq!(world.aside(), [3]);
     world.beats(190);
     assert_eq!(world.aside(), [3]);
     world.sync_takes(3, 1_000);
     world.beats(20);
-    assert!(world.aside().is_empty());
+    assert_eq!(world.aside(), [0_u32; 0]);
 }
 
 #[test]
@@ -319,7 +319,7 @@ fn nobody_leaves_while_its_peers_wait_for_their_disks_too() {
             world.signs.get_mut(&node).unwrap().syncs.running_us = running_us;
         }
         world.beat();
-        assert!(world.aside().is_empty());
+        assert_eq!(world.aside(), [0_u32; 0]);
     }
 }
 
@@ -334,7 +334,7 @@ fn what_was_slow_once_does_not_become_slower_by_being_said_again() {
     for _ in 0..20 {
         world.idle_beat();
     }
-    assert!(world.aside().is_empty());
+    assert_eq!(world.aside(), [0_u32; 0]);
     world.signs.get_mut(&3).unwrap().syncs.running_us = SLOW_US;
     world.idle_beat();
     assert_eq!(world.aside(), [3], "something is under way again, and takes long");
@@ -353,7 +353,7 @@ fn a_slow_node_that_is_needed_stays() {
     };
     dfs_chain::apply(&mut world.routing, &[down]);
     world.beats(20);
-    assert!(world.aside().is_empty());
+    assert_eq!(world.aside(), [0_u32; 0]);
     // Two slow nodes do not leave at the same time either.
     let mut world = World::of(6);
     for node in 1..=6 {
@@ -362,7 +362,7 @@ fn a_slow_node_that_is_needed_stays() {
     world.sync_takes(3, 150_000);
     world.sync_takes(5, 150_000);
     world.beats(20);
-    assert!(world.aside().is_empty());
+    assert_eq!(world.aside(), [0_u32; 0]);
     world.sync_takes(5, 1_000);
     world.beats(20);
     assert_eq!(world.aside(), [3]);
