@@ -100,10 +100,11 @@ pub fn harness_binary(name: &str) -> PathBuf {
     named.map_or_else(|| profile_directory().join(name), PathBuf::from)
 }
 
-/// Such as `target/release`. Test programs are in `deps` there.
+/// Such as `target/release`. Test programs are in `build/PACKAGE/HASH/out` there.
 fn profile_directory() -> PathBuf {
     let program = std::env::current_exe().expect("a program has a path");
-    let directory = program.ancestors().skip(1).find(|at| !at.ends_with("deps"));
+    let is_test = program.parent().is_some_and(|at| at.ends_with("out"));
+    let directory = program.ancestors().nth(if is_test { 5 } else { 1 });
     directory.expect("a program is in a directory").to_owned()
 }
 

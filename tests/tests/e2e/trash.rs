@@ -80,7 +80,7 @@ fn the_trash_is_emptied_by_time_and_by_hand() {
         fs::remove_file(directory.join("file")).unwrap();
     }
     assert_ne!(list(&cluster, &mount), Vec::<serde_json::Value>::new());
-    assert_eq!(list(&cluster, &none), []);
+    assert_eq!(list(&cluster, &none), Vec::<serde_json::Value>::new());
     let is_gone = || list(&cluster, &short).is_empty();
     assert!((0..100).any(|_| is_gone() || {
         thread::sleep(Duration::from_millis(200));
