@@ -59,7 +59,10 @@ fn length(headers: &HeaderMap) -> u64 {
     announced.and_then(|it| it.parse().ok()).unwrap_or(0)
 }
 
-fn refusal(error: S3Error) -> Response<Body> {
+fn refusal(mut error: S3Error) -> Response<Body> {
+    if let Some(message) = error.message().map(s3::echo::text) {
+        error.set_message(message);
+    }
     error
         .to_http_response()
         .unwrap_or_else(|_| text(StatusCode::INTERNAL_SERVER_ERROR, ""))

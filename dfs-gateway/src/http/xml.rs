@@ -8,6 +8,7 @@ use quick_xml::events::{BytesStart, Event};
 use s3s::{S3Result, s3_error};
 
 use super::head::{is_among, latin1};
+use crate::s3::echo;
 
 /// No document of S3 is half as deep.
 const DEPTH_MAX: usize = 16;
@@ -146,10 +147,9 @@ pub(super) fn sanitize(document: Bytes) -> Bytes {
     if !document.iter().any(|&byte| byte < b' ' || byte == 0xef) {
         return document;
     }
-    let is_illegal = |it: char| (it < ' ' && it != '\t' && it != '\n') || matches!(it, '\u{fffe}' | '\u{ffff}');
     // A parser would read a bare carriage return as a line feed.
     let text = String::from_utf8_lossy(&document).replace('\r', "&#13;");
-    text.replace(is_illegal, "\u{fffd}").into()
+    echo::text(&text).into()
 }
 
 /// `s3s` repeats the declaration before an error that ends a slow completion of an upload.

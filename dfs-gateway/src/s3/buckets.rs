@@ -12,7 +12,7 @@ use super::bucket::{Bucket, step};
 use super::error::{OrS3, of_cluster};
 use super::key::name;
 use super::record::{may_read, time};
-use super::{deletes, sharing, uploads};
+use super::{deletes, echo, sharing, uploads};
 
 const LISTED_MAX: usize = 10_000;
 /// A caller may be allowed one bucket of 100,000, so they are not examined one by one.
@@ -144,6 +144,6 @@ pub(super) async fn list(root: &Bucket, input: ListBucketsInput) -> S3Result<Lis
         buckets: Some(buckets),
         continuation_token,
         owner: Some(root.owner(root.visitor.identity.uid)),
-        prefix: input.prefix,
+        prefix: input.prefix.as_deref().map(echo::text),
     })
 }

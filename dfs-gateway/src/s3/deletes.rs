@@ -8,6 +8,7 @@ use s3s::dto::{self, Delete, DeleteObjectsOutput, DeletedObject, ObjectIdentifie
 use s3s::{S3Result, s3_error};
 
 use super::bucket::{ATTEMPTS, Bucket, Object, prune, set_xattr, step};
+use super::echo;
 use super::error::{OrS3, keeps_changing};
 use super::key::{Key, SNAPSHOTS, UPLOADS};
 use super::protection::Protection;
@@ -98,7 +99,10 @@ pub(super) async fn remove_all(
     let outcomes: Vec<_> = stream::iter(removals).buffered(REMOVED_TOGETHER).collect().await;
     let (mut deleted, mut errors) = (Vec::new(), Vec::new());
     for (which, outcome) in delete.objects.into_iter().zip(outcomes) {
-        let (key, version_id) = (Some(which.key), which.version_id);
+        let (key, version_id) = (
+            Some(echo::text(&which.key)),
+            which.version_id.as_deref().map(echo::text),
+        );
         match outcome {
             Ok(()) if delete.quiet == Some(true) => {}
             Ok(()) => deleted.push(DeletedObject {
@@ -110,7 +114,7 @@ pub(super) async fn remove_all(
                 errors.push(dto::Error {
                     code: Some(error.code().as_str().to_owned()),
                     key,
-                    message: error.message().map(str::to_owned),
+                    message: error.message().map(echo::text),
                     version_id,
                 });
             }

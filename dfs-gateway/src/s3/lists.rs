@@ -11,6 +11,7 @@ use s3s::dto::{
 use s3s::{S3Result, s3_error};
 
 use super::bucket::Bucket;
+use super::echo;
 use super::listing::{PAGE_MAX, Page, Query, page};
 use super::record::time;
 
@@ -43,7 +44,7 @@ impl Encoding {
         if self == Self::Url {
             utf8_percent_encode(text, ENCODED).collect()
         } else {
-            text.to_owned()
+            echo::text(text)
         }
     }
 
@@ -85,7 +86,7 @@ pub(super) async fn first(bucket: &Bucket, input: ListObjectsInput) -> S3Result<
     Ok(ListObjectsOutput {
         name: Some(input.bucket.clone()),
         // SDKs do not decode it in this version.
-        prefix: Some(query.prefix.to_owned()),
+        prefix: Some(echo::text(query.prefix)),
         marker: Some(encoding.apply(query.after)),
         max_keys: input.max_keys.or(Some(PAGE_MAX)),
         is_truncated: Some(page.next.is_some()),
@@ -163,7 +164,7 @@ pub(super) async fn versions(bucket: &Bucket, input: ListObjectVersionsInput) ->
         next_key_marker: page.next.as_deref().map(|it| encoding.apply(it)),
         next_version_id_marker: page.next.as_ref().map(|_| "null".to_owned()),
         prefix: Some(encoding.apply(query.prefix)),
-        version_id_marker: Some(input.version_id_marker.clone().unwrap_or_default()),
+        version_id_marker: Some(input.version_id_marker.as_deref().map_or_default(echo::text)),
         versions: Some(
             contents(&page, encoding, Some(bucket))
                 .into_iter()

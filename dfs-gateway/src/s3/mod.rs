@@ -9,6 +9,7 @@ pub(crate) mod checksum;
 mod content;
 mod customer;
 mod deletes;
+pub(crate) mod echo;
 mod encryption;
 pub(crate) mod error;
 mod key;
@@ -349,11 +350,11 @@ impl S3 for Operations {
 
     async fn get_bucket_cors(&self, request: S3Request<dto::GetBucketCorsInput>) -> Answer<dto::GetBucketCorsOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        let rules = settings::shown(&bucket, CORS)
+        let rules: Vec<_> = settings::shown(&bucket, CORS)
             .await?
             .ok_or_else(|| s3_error!(NoSuchCORSConfiguration))?;
         Ok(S3Response::new(dto::GetBucketCorsOutput {
-            cors_rules: Some(rules),
+            cors_rules: Some(rules.into_iter().map(echo::cors_rule).collect()),
         }))
     }
 

@@ -7,6 +7,7 @@ use dfs_common::grants::{Actions, Grant, Grantee};
 use s3s::{S3Result, s3_error};
 use serde_json::json;
 
+use super::echo;
 use super::key::Key;
 use crate::iam::{self, ACCOUNT, Condition, Effect, Flaw, S3_ARN, Statement};
 
@@ -283,7 +284,7 @@ fn parse_grants(bucket: &str, text: &str) -> Result<Vec<Grant>, Flaw> {
 
 /// Sorted, with one grant for each grantee and path.
 pub(super) fn compile(bucket: &str, text: &str) -> S3Result<Vec<Grant>> {
-    parse_grants(bucket, text).map_err(|flaw| s3_error!(MalformedPolicy, "{}", flaw))
+    parse_grants(bucket, text).map_err(|flaw| s3_error!(MalformedPolicy, "{}", echo::text(&flaw.to_string())))
 }
 
 /// A policy that compiles to these grants. Those of canned ACLs are left out.

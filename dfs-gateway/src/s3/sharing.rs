@@ -10,9 +10,9 @@ use s3s::{S3Result, s3_error};
 
 use super::bucket::{ATTEMPTS, Bucket, set_xattr};
 use super::error::{OrS3, keeps_changing, needs_finalize, not_set};
-use super::policy;
 use super::protection::Protection;
 use super::settings::{POLICY, PUBLIC_ACCESS_BLOCK, setting};
+use super::{echo, policy};
 
 /// Whether the umask closes new objects, so that their modes say nothing of their owner's wish.
 pub(super) fn closes_all(bucket: &Bucket) -> bool {
@@ -72,7 +72,7 @@ pub(super) fn mark(bucket: &Bucket, grants: &mut Grants, block: &Block) {
 pub(super) fn store(mut grants: Grants) -> S3Result<Step> {
     grants.revision = grants.revision.wrapping_add(1);
     let value = grants.value().unwrap_or_default();
-    Grants::parse(&value).map_err(|error| s3_error!(MalformedPolicy, "{}", error.detail))?;
+    Grants::parse(&value).map_err(|error| s3_error!(MalformedPolicy, "{}", echo::text(&error.detail)))?;
     Ok(set_xattr(&[], GRANTS_ATTRIBUTE, Some(value)))
 }
 
@@ -123,10 +123,9 @@ async fn check_users(bucket: &Bucket, grants: &[Grant]) -> S3Result<()> {
     };
     let reads: Vec<_> = grants.iter().filter_map(question).collect();
     let answers = bucket.visitor.host.read_uncached(&reads).await.or_s3()?;
-    answers
-        .into_iter()
-        .find_map(Result::err)
-        .map_or(Ok(()), |error| Err(s3_error!(MalformedPolicy, "{}", error.detail)))
+    answers.into_iter().find_map(Result::err).map_or(Ok(()), |error| {
+        Err(s3_error!(MalformedPolicy, "{}", echo::text(&error.detail)))
+    })
 }
 
 /// `None` removes it.

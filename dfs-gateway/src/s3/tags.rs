@@ -7,6 +7,7 @@ use hyper::header::HeaderValue;
 use s3s::dto::Tag;
 use s3s::{S3Result, s3_error};
 
+use super::echo;
 use super::key::is_printable;
 
 pub(super) const OF_OBJECT_MAX: usize = 10;
@@ -53,8 +54,8 @@ pub(super) fn of_header(headers: &HeaderMap) -> S3Result<Tags> {
 pub(super) fn to_set(tags: &Tags) -> Vec<Tag> {
     tags.iter()
         .map(|(key, value)| Tag {
-            key: Some(key.clone()),
-            value: Some(value.clone()),
+            key: Some(echo::text(key)),
+            value: Some(echo::text(value)),
         })
         .collect()
 }

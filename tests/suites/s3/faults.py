@@ -300,8 +300,24 @@ def control_characters_never_break_a_response():
         expect_refusal(send_signed("PUT", bucket.url("/file"), b"x", {"x-amz-tagging": "a=%01"}))
     (bucket.path / "a\x01b").touch()
     (bucket.path / "a\uffffb").touch()
-    for rest in "", "?prefix=%01", "?delimiter=%00", "?marker=%1B", "?prefix=%01&uploads", "/a%01b", "/file?tagging":
-        response = send_signed("GET", bucket.url(rest))
+    cors = "<ID>&#1;</ID><AllowedMethod>GET</AllowedMethod><AllowedOrigin>&#1;</AllowedOrigin>"
+    rule = "<ID>&#1;</ID><Prefix>&#1;</Prefix><Status>Enabled</Status><Expiration><Days>1</Days></Expiration>"
+    for rest, text in (
+        ("?cors", f"<CORSConfiguration><CORSRule>{cors}</CORSRule></CORSConfiguration>"),
+        ("?lifecycle", f"<LifecycleConfiguration><Rule>{rule}</Rule></LifecycleConfiguration>"),
+    ):
+        expect(send_xml("PUT", bucket.url(rest), text).status < 500, True, rest)
+    queries = (
+        "?prefix=%01 ?delimiter=%00 ?marker=%1B ?prefix=%01&encoding-type=url ?list-type=2&start-after=%01 "
+        "?prefix=%01&uploads ?uploads&key-marker=a&upload-id-marker=%01 ?versions&key-marker=a&version-id-marker=%01 "
+        "?%01=1&%01=2 ?max-keys=%01 ?cors ?lifecycle /a%01b /file?tagging /file?uploadId=%01"
+    )
+    responses = {rest: send_signed("GET", bucket.url(rest)) for rest in ["", *queries.split()]}
+    responses["buckets"] = send_signed("GET", bucket.url().removesuffix(bucket.name) + "?prefix=%01")
+    responses["policy"] = send_xml("PUT", bucket.url("?policy"), r'{"\u0001": 1, "\u0001": 2}')
+    keys = "<Object><Key>a&#1;b</Key></Object><Object><Key>a</Key><VersionId>&#1;</VersionId></Object>"
+    responses["delete"] = send_xml("POST", bucket.url("?delete"), f"<Delete>{keys}</Delete>")
+    for rest, response in responses.items():
         expect(response.status < 500, True, rest)
         try:
             ElementTree.fromstring(response.body)

@@ -10,6 +10,7 @@ use s3s::dto::{self, TimestampFormat};
 use s3s::{S3Result, s3_error};
 use serde::{Deserialize, Serialize};
 
+use crate::s3::echo;
 use crate::s3::tags::{self, Tags};
 
 const DAY_SECONDS: i64 = 86_400;
@@ -182,21 +183,21 @@ impl Rule {
     }
 
     pub(super) fn render(self) -> dto::LifecycleRule {
-        let mut tags = tags::to_set(&self.tags);
+        let (mut tags, prefix) = (tags::to_set(&self.tags), self.prefix.as_deref().map(echo::text));
         let filter = match self.form {
             Form::Prefix => None,
             Form::Filter => Some(dto::LifecycleRuleFilter {
                 and: None,
                 object_size_greater_than: self.larger_than,
                 object_size_less_than: self.smaller_than,
-                prefix: self.prefix.clone(),
+                prefix: prefix.clone(),
                 tag: tags.pop(),
             }),
             Form::And => Some(dto::LifecycleRuleFilter {
                 and: Some(dto::LifecycleRuleAndOperator {
                     object_size_greater_than: self.larger_than,
                     object_size_less_than: self.smaller_than,
-                    prefix: self.prefix.clone(),
+                    prefix: prefix.clone(),
                     tags: (!tags.is_empty()).then_some(tags),
                 }),
                 ..dto::LifecycleRuleFilter::default()
@@ -214,13 +215,13 @@ impl Rule {
             }),
             expiration: (expiration != dto::LifecycleExpiration::default()).then_some(expiration),
             filter,
-            id: Some(self.id),
+            id: Some(echo::text(&self.id)),
             noncurrent_version_expiration: self.noncurrent_days.map(|days| dto::NoncurrentVersionExpiration {
                 newer_noncurrent_versions: self.noncurrent_kept,
                 noncurrent_days: Some(days),
             }),
             noncurrent_version_transitions: None,
-            prefix: self.prefix.filter(|_| self.form == Form::Prefix),
+            prefix: prefix.filter(|_| self.form == Form::Prefix),
             status: if self.enabled { "Enabled" } else { "Disabled" }.to_owned().into(),
             transitions: None,
         }

@@ -32,6 +32,7 @@ use self::state::{DATA, Description, Upload};
 use super::acl::{Canned, Exposure};
 use super::bucket::{Bucket, put_content, set_xattr, step};
 use super::checksum::Algorithm;
+use super::echo;
 use super::encryption::CipherContext;
 use super::error::OrS3;
 use super::key::{Key, name};
@@ -227,7 +228,7 @@ pub(super) async fn list(bucket: &Bucket, input: ListMultipartUploadsInput) -> S
         next_key_marker: last.as_ref().map(|(key, _)| encoding.apply(key)),
         next_upload_id_marker: last.and_then(|(_, id)| id),
         prefix: encoding.unless_empty(query.prefix),
-        upload_id_marker: Some(after_id.unwrap_or_default().to_owned()),
+        upload_id_marker: Some(after_id.map_or_default(echo::text)),
         uploads: Some(page.iter().filter(|((_, id), _)| id.is_some()).map(upload).collect()),
         ..ListMultipartUploadsOutput::default()
     })
