@@ -5,6 +5,10 @@ use s3s::{S3Error, S3Result, s3_error};
 
 use super::head::{Head, is_among};
 use crate::iam::ACCOUNT;
+use crate::s3::echo;
+
+/// Parameters that `s3s` parses, and quotes in its error.
+const PARSED: &str = "fetch-owner max-buckets max-keys max-parts max-uploads part-number-marker partNumber";
 
 /// What the body of an operation is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -206,6 +210,9 @@ impl Operation {
                 "versionId" if value != "null" && self.has_parameter(name) => {
                     return Err(s3_error!(InvalidArgument, "Invalid version id specified"));
                 }
+                _ if is_among(name, PARSED) && value.contains(echo::is_illegal) => {
+                    return Err(s3_error!(InvalidArgument, "{name} has a control character"));
+                }
                 _ => self.has_parameter(name) || (self.is_read() && !is_among(name, SUBRESOURCES)),
             };
             if !is_met {
@@ -292,6 +299,7 @@ mod tests {
             ("PUT /pics/a\nx-amz-expected-bucket-owner: 1", None),
             ("POST /pics/a?uploads\nif-none-match: *", Some("CreateMultipartUpload")),
             ("GET /pics?abac", None),
+            ("GET /pics?max-keys=%01", None),
             ("GET /pics?acl&policy", None),
             ("PUT /pics/a?renameObject", None),
             ("PUT /pics/a?x-id=CopyObject", None),

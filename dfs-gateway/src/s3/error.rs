@@ -5,6 +5,8 @@ use hyper::header::{HeaderValue, RETRY_AFTER};
 use hyper::{HeaderMap, StatusCode};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
+use super::echo;
+
 /// An error for which `s3s` has no code.
 pub(crate) fn custom(code: &'static str, status: StatusCode, message: impl Into<String>) -> S3Error {
     let mut error = S3Error::with_message(S3ErrorCode::Custom(code.into()), message.into());
@@ -36,7 +38,7 @@ pub(super) const fn is_gone(error: &Error) -> bool {
 
 #[allow(clippy::needless_pass_by_value, reason = "it is made for map_err")]
 pub(super) fn of_cluster(error: Error) -> S3Error {
-    let detail = error.detail.replace(char::is_control, "?");
+    let detail = echo::text(&error.detail.replace(char::is_control, "?"));
     let code = match error.code {
         ErrorCode::AccessDenied | ErrorCode::NotPermitted | ErrorCode::Unauthorized | ErrorCode::ReadOnly => {
             S3ErrorCode::AccessDenied
