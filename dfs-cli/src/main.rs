@@ -38,7 +38,6 @@ mod upgrade;
 mod web;
 
 use dfs_admin::{Admin, Place};
-use dfs_allocator as _;
 use dfs_command::{Code, Failure, Outcome, files, output, system};
 use dfs_daemon::mounting::{self, guard};
 use dfs_daemon::server::serve;
@@ -56,6 +55,7 @@ use crate::namespace::{access, du, lease, lock, policy, quota, trash, volume};
 use crate::principals::{token, users};
 
 fn main() -> std::process::ExitCode {
+    dfs_allocator::configure();
     // Only the owner may read data, logs and credentials, whatever the shell's umask is.
     system::process::restrict_umask();
     // With huge pages of 2 MiB, a process needs two to four times the memory, and is no faster.

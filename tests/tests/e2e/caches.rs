@@ -310,3 +310,14 @@ fn a_listing_that_has_paused_does_not_go_on_with_names_that_were_fetched_ahead()
         assert!(found == expected, "after a pause at {read}");
     }
 }
+
+#[test]
+fn a_new_mount_does_not_fill_its_buffers() {
+    let mut cluster = DevCluster::up();
+    let mount = cluster.mount_again();
+    assert!(missing(&mount.join("file")));
+    let status = fs::read_to_string(format!("/proc/{}/status", cluster.pid_of_mount(&mount))).unwrap();
+    let line = status.lines().find(|line| line.starts_with("RssAnon:")).unwrap();
+    let kib: u64 = line.split_whitespace().nth(1).unwrap().parse().unwrap();
+    assert!(kib < 16 << 10, "{line}, as much as the buffer of a FUSE thread");
+}
