@@ -130,14 +130,21 @@ impl<T: Placed> Page<T> {
         is_last || (offset >= self.after && self.place_after(offset) < self.entries.len())
     }
 
+    /// Whether this page tells what follows `offset`.
+    fn covers(&self, offset: u64) -> bool {
+        offset >= self.after && (self.place_after(offset) < self.entries.len() || self.end)
+    }
+
+    fn listing(&self, offset: u64) -> Listing<T> {
+        Listing {
+            entries: Arc::clone(&self.entries),
+            next: self.place_after(offset),
+        }
+    }
+
     /// The entries after `offset`. `None` if that needs a new request.
     fn read_on(&self, offset: u64) -> Option<Listing<T>> {
-        let next = self.place_after(offset);
-        let is_here = offset >= self.after && (next < self.entries.len() || self.end);
-        (is_here && self.fetched.elapsed() < FRESH).then(|| Listing {
-            entries: Arc::clone(&self.entries),
-            next,
-        })
+        (self.covers(offset) && self.fetched.elapsed() < FRESH).then(|| self.listing(offset))
     }
 }
 
@@ -278,24 +285,26 @@ impl Directories {
             _ => SEEK_ENTRIES,
         };
         let fetched = Instant::now();
-        let next = pages.next.filter(|it| it.after == after && it.asked.elapsed() < FRESH);
+        let next = pages.next.filter(|it| it.after <= after && it.asked.elapsed() < FRESH);
         let page = if let Some(own) = &pages.own {
             let (entries, end) = present(client, inode, own, after, ENTRIES as usize).await?;
             Page::new(after, (entries.iter().map(ListedName::from).collect(), end), fetched)
         } else if let Some(next) = next
             && let Some(answer) = next.take().await
+            && let page = Page::new(next.after, answer, next.asked)
+            && page.covers(after)
         {
-            Page::new(after, answer, next.asked)
+            page
         } else {
             let answer = client.read_names(inode, after, limit).await;
             Page::new(after, answer.map_err(ends_if_removed)?, fetched)
         };
-        let entries = Arc::clone(&page.entries);
+        let listing = page.listing(after);
         let is_fast = pages.own.is_none() && limit == NAMES_MAX as u32;
-        let last = entries.last().filter(|_| is_fast && !page.end);
+        let last = page.entries.last().filter(|_| is_fast && !page.end);
         let next = last.map(|last| NextNames::ask(client, inode, last.cookie));
         self.update(handle, |pages| (pages.names, pages.next) = (Some(page), next));
-        Ok(Listing { entries, next: 0 })
+        Ok(listing)
     }
 
     /// The entries after `offset` with their attributes.
@@ -316,6 +325,10 @@ impl Directories {
         }
         if let Some(listing) = pages.entries.as_ref().and_then(|page| page.read_on(after)) {
             return Ok(listing);
+        }
+        if offset == 0 && pages.own.is_none() {
+            let next = NextNames::first(client, inode);
+            self.update(handle, |pages| pages.next = next);
         }
         let limit = match after {
             0 => FIRST_ENTRIES,
@@ -408,4 +421,24 @@ async fn present(
         rest = others;
     }
     Ok((found, rest.is_empty()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    impl Placed for u64 {
+        fn cookie(&self) -> u64 {
+            *self
+        }
+    }
+
+    #[test]
+    fn a_page_that_a_listing_has_passed_does_not_end_it() {
+        let page = |end| Page::new(3, (vec![5, 7], end), Instant::now());
+        let covered = |page: Page<u64>| (0..9).filter(|&it| page.covers(it)).collect::<Vec<_>>();
+        assert_eq!(covered(page(false)), [3, 4, 5, 6]);
+        assert_eq!(covered(page(true)), [3, 4, 5, 6, 7, 8]);
+        assert_eq!(page(false).listing(5).entries(), [7]);
+    }
 }

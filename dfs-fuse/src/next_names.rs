@@ -5,9 +5,13 @@ use std::time::Instant;
 
 use dfs_client::Client;
 use dfs_common::InodeId;
+use dfs_common::units::DIRECTORY_ENTRY_BYTES;
 use dfs_common::wire::namespace::{ListedName, NAMES_MAX};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
+
+/// The names of a smaller directory are not worth a request that may be in vain.
+const LARGE_ENTRIES: u64 = 1_024;
 
 /// Names, and whether the directory ends with them.
 type Names = (Vec<ListedName>, bool);
@@ -22,6 +26,15 @@ pub(crate) struct NextNames {
 }
 
 impl NextNames {
+    /// The kernel begins each listing with attributes, but most programs then want only names.
+    pub(crate) fn first(client: &Client, inode: InodeId) -> Option<Self> {
+        let directory = client.known_attributes(inode)?;
+        // A refusal would enter the audit trail twice.
+        let may_list = directory.rights.is_none_or(|rights| rights.read);
+        let is_large = directory.length_bytes / DIRECTORY_ENTRY_BYTES > LARGE_ENTRIES;
+        (may_list && is_large).then(|| Self::ask(client, inode, 0))
+    }
+
     pub(crate) fn ask(client: &Client, inode: InodeId, after: u64) -> Self {
         let (client, asked, (sender, answer)) = (client.clone(), Instant::now(), oneshot::channel());
         dfs_tasks::spawn(async move {

@@ -298,8 +298,8 @@ fn a_listing_that_has_paused_does_not_go_on_with_names_that_were_fetched_ahead()
     let names = || fs::read_dir(&there).unwrap().map(|entry| entry.unwrap().file_name());
     let mut expected: Vec<_> = names().collect();
     assert_eq!(expected.len(), 10_000);
-    // A listing has 64 entries with attributes, and then pages of 4,096 names.
-    for read in [100, 64 + 4_096, 64 + 2 * 4_096] {
+    // A listing has 64 entries with attributes, beside pages of 4,096 names.
+    for read in [10, 100, 4_096, 64 + 4_096, 2 * 4_096, 64 + 2 * 4_096] {
         let mut listing = names();
         let mut found: Vec<_> = listing.by_ref().take(read).collect();
         for name in [expected.remove(read + 1_500), expected.pop().unwrap()] {
