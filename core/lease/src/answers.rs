@@ -36,6 +36,19 @@ pub fn subjects<'a, E>(
         .chain(listed.map(|entry| entry.attributes.inode))
 }
 
+/// How many of a mount's questions a program waits for. A listing that follows a lookup in the same
+/// directory is a guess, and no reason to take a file from its holder.
+#[must_use]
+pub fn count_needed(reads: &[NamespaceRead]) -> usize {
+    match reads {
+        [
+            NamespaceRead::Lookup { parent, .. },
+            NamespaceRead::ReadDirectory { inode, .. },
+        ] if parent == inode => 1,
+        _ => reads.len(),
+    }
+}
+
 /// Regular files whose attributes these answers state as true.
 pub fn files<E>(answers: &[Result<NamespaceAnswer, E>]) -> Vec<InodeId> {
     let file = |answer: &Result<NamespaceAnswer, E>| match answer {

@@ -44,7 +44,7 @@ mod tests;
 mod writes;
 
 pub use access::Access;
-pub use answers::{files, is_certain, subjects};
+pub use answers::{count_needed, files, is_certain, subjects};
 pub use cache::{ChangeOutcome, NamespaceCache, RunHeard};
 pub use call::{Call, CallState};
 pub use grant::{KEPT, ToWrite};

@@ -5,7 +5,7 @@
 //! - If it does not, as with compilers and `git status`, the whole directory is fetched once single
 //!   requests have cost about as much. So guessing at most doubles the cost.
 //! - If it has looked up several files in each of its last directories, the next small one is
-//!   fetched from its first lookup on.
+//!   fetched from its first lookup on; in one request if it has no subdirectories.
 //! - If it lists a whole tree, the next small directories are listed along with each.
 
 mod descent;
@@ -74,6 +74,8 @@ enum Sweep {
     Listing { cookie: u64, due: u64 },
     /// The place of the next entry.
     Fetching(usize),
+    /// Everything came with one lookup. This is the first file that the program has found.
+    Whole(Option<InodeId>),
 }
 
 /// What a directory has cost under one lease. So nothing is fetched where other mounts keep
@@ -109,7 +111,7 @@ impl Directory {
     fn is_sweeping(&self, lease: DirectoryLease) -> bool {
         self.reading.lease == lease
             && match self.reading.sweep {
-                Sweep::NotBegun => false,
+                Sweep::NotBegun | Sweep::Whole(_) => false,
                 Sweep::Listing { .. } => true,
                 Sweep::Fetching(from) => from < self.listed.len(),
             }
@@ -159,6 +161,12 @@ const fn count_entries(directory: &Attributes) -> u64 {
 /// A refusal would enter the audit trail, although the user has not tried anything.
 fn may_list(directory: &Attributes) -> bool {
     directory.rights.is_none_or(|rights| rights.read)
+}
+
+/// Whether names and attributes may come in one listing. That takes a lease on each subdirectory
+/// too, which would slow down another mount that works there.
+fn may_fetch_whole(directory: &Attributes) -> bool {
+    directory.nlink == 2 && directory.rights.is_none_or(|rights| rights.execute)
 }
 
 /// Whether to fetch a directory after so many single requests.
@@ -226,9 +234,22 @@ impl Prefetcher {
 
     /// A program has found this inode under this name.
     pub fn found(&mut self, (directory, name): Place<'_>, attributes: &Attributes) {
-        if attributes.kind != FileKind::Directory {
-            self.places.put(attributes.inode, (directory, name.clone()));
+        if attributes.kind == FileKind::Directory {
+            return;
         }
+        self.places.put(attributes.inode, (directory, name.clone()));
+        // After a whole listing, the second lookup needs no request, and so earns its credit here.
+        if let Some(known) = self.directories.peek_mut(&directory)
+            && let Sweep::Whole(first) = &mut known.reading.sweep
+            && *first.get_or_insert(attributes.inode) != attributes.inode
+        {
+            known.reading.sweep = Sweep::Fetching(usize::MAX);
+            self.credit_walk();
+        }
+    }
+
+    fn credit_walk(&mut self) {
+        self.walk_credit = (self.walk_credit + 2).min(*WALKING.end());
     }
 
     /// A program begins to read this file. Returns the files that it will probably read next, if it
@@ -278,7 +299,9 @@ impl Prefetcher {
             let from = match reading.sweep {
                 Sweep::NotBegun if !is_walked && !is_worth_fetching(attributes, reading.requests) => return None,
                 Sweep::NotBegun if is_listed => 0,
+                Sweep::NotBegun if is_walked && may_fetch_whole(attributes) => return Some(reading.list_whole(inode)),
                 Sweep::NotBegun => return Some(reading.list(inode, 0)),
+                Sweep::Whole(_) => return None,
                 Sweep::Listing { cookie, due } => {
                     return (reading.requests >= due).then(|| reading.list(inode, cookie));
                 }
@@ -333,8 +356,20 @@ impl Prefetcher {
             reading.requests += 1;
             match reading.requests {
                 1 => self.walk_credit = self.walk_credit.saturating_sub(1),
-                2 => self.walk_credit = (self.walk_credit + 2).min(*WALKING.end()),
+                2 => self.credit_walk(),
                 _ => {}
+            }
+        }
+        if let ([_, NamespaceRead::ReadDirectory { .. }], [_, answer]) = (reads, answers) {
+            if let Ok(NamespaceAnswer::Directory { entries, end }) = answer {
+                let names = entries
+                    .iter()
+                    .map(|it| (&it.name, it.attributes.inode, it.attributes.kind));
+                let (cookie, is_last) = (0, *end);
+                self.note_names(*parent, Page { cookie, names, is_last });
+            } else {
+                // Another mount holds a file. A request by names leaves that one out.
+                self.directory(*parent).reading_under(lease).sweep = Sweep::Listing { cookie: 0, due: 0 };
             }
         }
         if let ([_, NamespaceRead::ReadNames { cookie, .. }], [_, Ok(NamespaceAnswer::Names { names, end })]) =
@@ -416,6 +451,12 @@ impl Prefetcher {
 }
 
 impl ReadCost {
+    const fn list_whole(&mut self, inode: InodeId) -> NamespaceRead {
+        self.sweep = Sweep::Whole(None);
+        let (cookie, limit) = (0, *WALKED_ENTRIES.end() as u32);
+        NamespaceRead::ReadDirectory { inode, cookie, limit }
+    }
+
     const fn list(&mut self, inode: InodeId, cookie: u64) -> NamespaceRead {
         self.sweep = Sweep::Listing {
             cookie,

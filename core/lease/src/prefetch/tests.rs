@@ -51,6 +51,8 @@ impl Mount {
         cache.recall(&recalls);
         let mut directory = attributes(DIRECTORY, 1);
         directory.length_bytes = entries * DIRECTORY_ENTRY_BYTES;
+        // Its first entry is a subdirectory.
+        directory.nlink = 3;
         Self {
             cache,
             prefetcher: Prefetcher::default(),

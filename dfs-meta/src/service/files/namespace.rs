@@ -38,6 +38,8 @@ enum Refusal {
     },
     #[error("{0} reads in one request; {max} are allowed", max = READS_MAX)]
     Reads(usize),
+    #[error("a listing that no program has asked for would have to wait for another mount")]
+    Guess,
 }
 
 dfs_common::error_code!(Refusal {
@@ -45,6 +47,7 @@ dfs_common::error_code!(Refusal {
     Deadlock => Deadlock,
     EarlyLink => NotPermitted,
     Reads => InvalidArgument,
+    Guess => ConditionFailed,
 });
 
 /// A repeated request gets the answer of the change that was already made, even on a full disk.
@@ -230,7 +233,9 @@ pub(crate) async fn leased(shared: &Arc<Shared>, request: LeasedRequest, time: D
     let answer = match request {
         LeasedRequest::Read { session, reads } => {
             let reads = Arc::new(reads);
-            let (answers, since) = read_marked(shared, session.into(), &reads, time).await?;
+            let needed = dfs_lease::count_needed(&reads);
+            let (mut answers, since) = read_needed(shared, session.into(), (Arc::clone(&reads), needed), time).await?;
+            answers.resize_with(reads.len(), || Err(Refusal::Guess.into()));
             let described = reads.iter().zip(&answers);
             let inodes = described.flat_map(|(read, answer)| dfs_lease::subjects(read, answer));
             let grant = shared.grant(session, since, inodes);
@@ -303,10 +308,20 @@ pub(super) async fn read_marked(
     reads: &Arc<Vec<NamespaceRead>>,
     time: Duration,
 ) -> Result<(Vec<Result<NamespaceAnswer>>, ReadMark)> {
+    read_needed(shared, sender, (Arc::clone(reads), reads.len()), time).await
+}
+
+/// Answers only the first `needed` questions if something is in the way.
+async fn read_needed(
+    shared: &Arc<Shared>,
+    sender: Sender,
+    (mut reads, needed): (Arc<Vec<NamespaceRead>>, usize),
+    time: Duration,
+) -> Result<(Vec<Result<NamespaceAnswer>>, ReadMark)> {
     if reads.len() > READS_MAX {
         return Err(Refusal::Reads(reads.len()).into());
     }
-    let (is_long, session) = (is_long(shared, sender, reads)?, sender.session);
+    let (is_long, session) = (is_long(shared, sender, &reads)?, sender.session);
     let until = Instant::now() + time;
     let mut claims = Vec::new();
     loop {
@@ -316,12 +331,12 @@ pub(super) async fn read_marked(
         // sled's cache answers point reads in microseconds, which costs less than a change of
         // threads.
         let answers = if is_long {
-            let reads = Arc::clone(reads);
+            let reads = Arc::clone(&reads);
             shared
                 .blocking(move |state| Result::<_>::Ok(state.read_for(sender, &reads, usage)))
                 .await?
         } else {
-            shared.state.read_for(sender, reads, usage)
+            shared.state.read_for(sender, &reads, usage)
         };
         match answers {
             Ok(mut answers) => {
@@ -333,10 +348,11 @@ pub(super) async fn read_marked(
                 }
                 shared.mark_written(session, &mut answers)?;
                 shared.note_volumes(session, answers.iter().flatten().flat_map(described));
-                shared.denials.reads(session, reads, &answers);
+                shared.denials.reads(session, &reads, &answers);
                 return Ok((answers, since));
             }
-            Err(Obstacle::Held { inode, hold }) => shared.recall_for_reads((hold, inode), reads, until).await?,
+            Err(_) if reads.len() > needed => reads = Arc::new(reads[..needed].to_vec()),
+            Err(Obstacle::Held { inode, hold }) => shared.recall_for_reads((hold, inode), &reads, until).await?,
             Err(obstacle) => shared.clear(obstacle, until).await?,
         }
     }
