@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Kubernetes accepts the chart and its pods form a cluster.
+# Kubernetes accepts the chart, its pods form a cluster, and a real kubelet gives its volumes to pods.
 # shellcheck source-path=SCRIPTDIR/..
 . "$SCRIPTS/lib/prelude.sh"
 
@@ -7,3 +7,4 @@ micromamba create -qy -p "$L/programs" -c conda-forge etcd kubernetes-{helm,clie
 PATH=$L/programs/bin:$PATH
 "$SCRIPTS/../kubernetes/chart.sh"
 python3 "$SCRIPTS/../kubernetes/pods.py"
+"$SCRIPTS/../kubernetes/node/run.py" test
