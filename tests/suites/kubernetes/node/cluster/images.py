@@ -46,7 +46,8 @@ def load_others() -> None:
     names = yaml.safe_load(Path("/chart/values.yaml").read_text())["csi"]["sidecars"]
     idle = {"Cmd": ["tini", "--", "sleep", "infinity"]}
     images = [Image(PAUSE, [base], {"Cmd": ["sleep", "infinity"], "User": "65535:65535"}), Image(TENANT, [base], idle)]
-    for key, module in SIDECAR_MODULES.items():
+    for key in SIDECAR_MODULES.keys() & names.keys():
+        module = SIDECAR_MODULES[key]
         config = {"Entrypoint": ["tini", "--", "python3", "-Bu", "-m", f"sidecars.{module}"], "WorkingDir": "/opt"}
         images.append(Image(f"{names['registry']}/{names[key]}", [base, code], config))
     load(images)

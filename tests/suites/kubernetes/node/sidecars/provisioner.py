@@ -1,4 +1,7 @@
-"""Substitutes for external-provisioner: makes a volume for each claim, and deletes released volumes."""
+"""Substitutes for external-provisioner: makes a volume for each claim, and deletes released volumes.
+
+The real one makes only 5 requests a second to the API server by default. This one has no such limit.
+"""
 
 import signal
 
@@ -10,6 +13,7 @@ CLAIMS, VOLUMES = "persistentvolumeclaims", "persistentvolumes"
 WANTED_FROM, MADE_BY = "volume.kubernetes.io/storage-provisioner", "pv.kubernetes.io/provisioned-by"
 DELETION_GUARD = "external-provisioner.volume.kubernetes.io/finalizer"
 CLONE_GUARD = "provisioner.storage.kubernetes.io/cloning-protection"
+RESTORE_GUARD = "provisioner.storage.kubernetes.io/volumesnapshot-as-source-protection"
 # After these, the driver may have made the volume, so the call is repeated even if the claim is deleted.
 UNCERTAIN = {"CANCELLED", "DEADLINE_EXCEEDED", "UNAVAILABLE", "RESOURCE_EXHAUSTED", "ABORTED"}
 
@@ -78,6 +82,9 @@ def provision(claim: Object, name: str) -> None:
             "volumeMode": spec.get("volumeMode"),
         },
     }
+    if source and source["kind"] == "VolumeSnapshot":
+        snapshot = api.request("GET", api.path("volumesnapshots", source["name"], claim["metadata"]["namespace"]))
+        api.set_finalizer("volumesnapshots", snapshot, RESTORE_GUARD, False, "PUT")
     api.request("POST", api.path(VOLUMES), body, tolerate=409)
 
 
@@ -85,10 +92,13 @@ def snapshot_source(name: str, claim: Object) -> csi.Message:
     driver.require(csi.CREATE_DELETE_SNAPSHOT)
     snapshot = api.request("GET", api.path("volumesnapshots", name, claim["metadata"]["namespace"]))
     status = snapshot.get("status", {})
-    if not status.get("readyToUse") or "deletionTimestamp" in snapshot["metadata"]:
+    metadata = snapshot["metadata"]
+    is_going = "deletionTimestamp" in metadata and RESTORE_GUARD not in metadata["finalizers"]
+    if not status.get("readyToUse") or is_going:
         raise ValueError(f"the snapshot {name} is not ready, or is being deleted")
     if requested(claim) < api.to_bytes(status.get("restoreSize", "0")):
         raise ValueError(f"the claim is smaller than the snapshot {name}")
+    api.set_finalizer("volumesnapshots", snapshot, RESTORE_GUARD, True, "PUT")
     content = api.request("GET", api.path("volumesnapshotcontents", status["boundVolumeSnapshotContentName"]))
     return {1: {1: content["status"]["snapshotHandle"]}}
 

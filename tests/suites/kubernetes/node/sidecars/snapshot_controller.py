@@ -1,6 +1,6 @@
 """Substitutes for the snapshot controller of Kubernetes: gives each VolumeSnapshot a VolumeSnapshotContent.
 
-It is no part of the chart, and runs on the node. Unlike the real one, it protects no source from deletion.
+It is no part of the chart, and runs on the node. Unlike the real one, it does not protect a source claim.
 """
 
 import signal
@@ -11,6 +11,7 @@ from sidecars.api import Object
 SNAPSHOTS, CONTENTS = "volumesnapshots", "volumesnapshotcontents"
 VERSION = "snapshot.storage.k8s.io/v1"
 SNAPSHOT_GUARD = "snapshot.storage.kubernetes.io/volumesnapshot-bound-protection"
+RESTORE_GUARD = "provisioner.storage.kubernetes.io/volumesnapshot-as-source-protection"
 CONTENT_GUARD = "snapshot.storage.kubernetes.io/volumesnapshotcontent-bound-protection"
 
 
@@ -23,6 +24,8 @@ def sync(key: str) -> None:
     owners[content_name] = key
     content = api.request("GET", api.path(CONTENTS, content_name), tolerate=404)
     if "deletionTimestamp" in snapshot["metadata"]:
+        if RESTORE_GUARD in snapshot["metadata"].get("finalizers", []):
+            return
         if content and content["spec"]["deletionPolicy"] == "Delete":
             api.request("DELETE", api.path_of(CONTENTS, content), tolerate=404)
         else:
