@@ -45,6 +45,7 @@ pub use prune::{PruneReport, Pruning, prune};
 pub use repository::Repository;
 pub use restore::{BackupRestore, SnapshotRestore, Target};
 pub use snapshots::{Patience, inventory, make_snapshots};
+pub use source::FileData;
 pub use source::{Holes, LocalSource};
 pub use standby::{Follower, PendingRestore};
 pub use store::Location;

@@ -11,6 +11,7 @@ use crate::error::{Error, Result};
 use crate::format::Manifest;
 use crate::local::XattrFilter;
 use crate::repository::Repository;
+use crate::source::FileData;
 use crate::source::{InSnapshot, StoredNode};
 use crate::tally::Tally;
 
@@ -139,14 +140,14 @@ pub struct SnapshotRestore<'a> {
 
 impl SnapshotRestore<'_> {
     /// The anchor, and what each name leads to.
-    async fn steps(&self) -> Result<Vec<InSnapshot>> {
+    async fn steps(&self, data: FileData) -> Result<Vec<InSnapshot>> {
         let missing = || {
             Error::Unrestorable(format!(
                 "snapshot {} does not have that path, or it is another volume's; nothing is changed",
                 self.snapshot.name
             ))
         };
-        let anchor = InSnapshot::open(self.cluster, self.snapshot, self.snapshot.inode(self.anchor)).await?;
+        let anchor = InSnapshot::open(self.cluster, self.snapshot, self.snapshot.inode(self.anchor), data).await?;
         let mut steps = vec![anchor.ok_or_else(missing)?];
         for name in self.path {
             steps.push(steps[steps.len() - 1].child(name).await?.ok_or_else(missing)?);
@@ -156,7 +157,7 @@ impl SnapshotRestore<'_> {
 
     /// Fails if the snapshot does not have the path.
     pub async fn check_path(&self) -> Result<()> {
-        self.steps().await.map(drop)
+        self.steps(FileData::Copied).await.map(drop)
     }
 
     async fn open(&self, top: InodeId, existing: Existing, extent: Extent) -> Result<(Copier, Arc<dyn Directory>)> {
@@ -176,7 +177,7 @@ impl SnapshotRestore<'_> {
     }
 
     async fn attempt(&self) -> Result<()> {
-        let mut steps = self.steps().await?;
+        let mut steps = self.steps(FileData::Copied).await?;
         // The deepest directory of the path that both the snapshot and the present have.
         let (mut top, mut depth) = (self.anchor, 0);
         while let Some(name) = self.path.get(depth)
@@ -201,8 +202,8 @@ impl SnapshotRestore<'_> {
     }
 
     /// Copies it to a new name in a present directory.
-    pub async fn copy_to(&self, parent: InodeId, name: &ValidName) -> Result<()> {
-        let original = self.steps().await?.swap_remove(self.path.len());
+    pub async fn copy_to(&self, parent: InodeId, name: &ValidName, data: FileData) -> Result<()> {
+        let original = self.steps(data).await?.swap_remove(self.path.len());
         let (copier, directory) = self.open(parent, Existing::Keep, Extent::Part).await?;
         let part = vec![(name.clone(), Arc::new(original) as _)];
         copier.parts((&directory, None), vec![part]).await

@@ -20,6 +20,15 @@ const REMEMBERED_MAX: usize = 100_000;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Path(Option<Arc<(Self, ValidName)>>);
 
+/// Without recursion, which a deep path would take beyond the stack.
+impl Drop for Path {
+    fn drop(&mut self) {
+        while let Some((mut above, _)) = self.0.take().and_then(Arc::into_inner) {
+            self.0 = above.0.take();
+        }
+    }
+}
+
 impl Path {
     pub(crate) fn join(&self, name: &ValidName) -> Self {
         Self(Some(Arc::new((self.clone(), name.clone()))))
@@ -63,6 +72,7 @@ pub struct Tally {
     entries: AtomicU64,
     bytes: AtomicU64,
     moved_bytes: AtomicU64,
+    shared_bytes: AtomicU64,
     problems: Mutex<(u64, Vec<Problem>)>,
     /// Hashes of the paths that a copy has reported.
     reported: Mutex<HashSet<blake3::Hash>>,
@@ -92,6 +102,11 @@ impl Tally {
     /// The bytes of files that were read or written.
     pub fn moved_bytes(&self) -> u64 {
         self.moved_bytes.load(Ordering::Relaxed)
+    }
+
+    /// The lengths of the files that have become clones.
+    pub fn shared_bytes(&self) -> u64 {
+        self.shared_bytes.load(Ordering::Relaxed)
     }
 
     /// Their number, and the first of them.
@@ -132,6 +147,10 @@ impl Tally {
 
     pub(crate) fn note_moved(&self, bytes: usize) {
         self.moved_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+    }
+
+    pub(crate) fn note_shared(&self, bytes: u64) {
+        self.shared_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
     pub fn report(&self, path: String, problem: String) {

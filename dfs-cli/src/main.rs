@@ -154,7 +154,7 @@ fn command(cli: &Cli) -> Outcome {
         Verb::Sla(SlaVerb::Report(arguments)) => sla::report::run(arguments),
         Verb::Console(arguments) => web::console(arguments),
         Verb::History(arguments) => arguments.print(Admin::history, observe::history::print),
-        Verb::Csi(verb) => csi::run(verb),
+        Verb::Csi(verb) => csi::run(verb, &cli.log),
         Verb::Api(arguments) => web::api(arguments),
         Verb::Profile(arguments) => profile::run(arguments),
         Verb::Bench(arguments) => bench::run(arguments),

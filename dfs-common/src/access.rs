@@ -79,6 +79,11 @@ impl From<UserId> for NodeName {
 pub struct PrincipalName(String);
 
 impl PrincipalName {
+    /// For a name that the code has made, and that [`FromStr`] accepts.
+    pub(crate) const fn built_in(name: String) -> Self {
+        Self(name)
+    }
+
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0

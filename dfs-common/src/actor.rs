@@ -50,6 +50,11 @@ impl Actor {
         self.user.is_in(gid) || self.map.as_ref().is_some_and(|map| map.gids.covers(gid))
     }
 
+    /// Whether it is a [confined host](crate::confined). Its scope is the directory of its volume.
+    pub fn is_confined_host(&self) -> bool {
+        self.map.as_ref().is_some_and(HostMap::is_identity)
+    }
+
     /// Whether it speaks for more than one user.
     pub fn is_many(&self) -> bool {
         self.map.as_ref().is_some_and(|map| !map.uids.0.is_empty())

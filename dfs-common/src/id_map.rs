@@ -132,6 +132,26 @@ pub struct HostMap {
 }
 
 impl HostMap {
+    /// Every id is itself. Only a [confined host](crate::confined) has this map.
+    #[must_use]
+    pub fn identity() -> Self {
+        let all = IdMap(vec![IdRange {
+            first: 0,
+            last: UNMAPPED - 1,
+            cluster: 0,
+        }]);
+        Self {
+            uids: all.clone(),
+            gids: all,
+        }
+    }
+
+    /// [`Self::check`] lets no other map have the cluster's root.
+    #[must_use]
+    pub fn is_identity(&self) -> bool {
+        self.uids.to_cluster(0) == Some(0)
+    }
+
     /// # Errors
     /// `InvalidArgument`: which range is wrong for a host with this uid and gid of its own.
     pub fn check(&self, (uid, gid): (u32, u32)) -> Result<(), Error> {

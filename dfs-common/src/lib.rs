@@ -14,6 +14,7 @@ pub mod chain;
 pub mod clone;
 pub mod codec;
 pub mod config;
+pub mod confined;
 pub mod conflict;
 pub mod cut;
 pub mod errno;

@@ -27,8 +27,23 @@ const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
 /// Serves until it is dropped.
 pub async fn serve(listener: UnixListener, service: Service) -> io::Result<Infallible> {
     let service = Arc::new(service);
+    tokio::select! {
+        ended = accept(listener, &service) => ended,
+        ended = sweep(&service) => ended,
+    }
+}
+
+async fn sweep(service: &Arc<Service>) -> io::Result<Infallible> {
     loop {
-        let ((stream, _), service) = (listener.accept().await?, Arc::clone(&service));
+        let service = Arc::clone(service);
+        let pause = tokio::task::spawn_blocking(move || service.sweep()).await?;
+        tokio::time::sleep(pause).await;
+    }
+}
+
+async fn accept(listener: UnixListener, service: &Arc<Service>) -> io::Result<Infallible> {
+    loop {
+        let ((stream, _), service) = (listener.accept().await?, Arc::clone(service));
         let respond = service_fn(move |request| {
             let service = Arc::clone(&service);
             async move {

@@ -1,20 +1,23 @@
-//! The CSI driver, through which Kubernetes makes and mounts volumes (docs/guides/kubernetes.md).
+//! The CSI driver, through which Kubernetes makes and mounts volumes (docs/internals/kubernetes.md).
 //!
-//! The driver keeps no state, and serves no mount that a pod uses. So it can be killed at any time.
-//! The controller calls `dfs-admin`, and a node only binds directories of a mount that is there.
+//! The [`Controller`] makes and removes volumes through `dfs-admin`. On each machine the [`Mounter`]
+//! runs a mount for each volume in use, and the [`Node`] binds those into pods. None of the three
+//! keeps state of its own, so each can be killed at any time.
 
-mod cluster;
+mod capability;
 mod controller;
 mod grpc;
 mod layout;
 mod messages;
+mod mounter;
 mod node;
 mod service;
-mod snapshots;
 mod status;
+mod turns;
 
 pub use controller::Controller;
 pub use grpc::serve;
-pub use layout::Layout;
-pub use node::Node;
+pub use layout::{Layout, NodeDirectory};
+pub use mounter::{Mounter, MounterOptions};
+pub use node::{Node, Source};
 pub use service::Service;

@@ -52,6 +52,8 @@ pub(crate) struct MountAccess {
     pub(crate) fs_type: String,
     #[prost(string, repeated, tag = "2")]
     pub(crate) mount_flags: Vec<String>,
+    #[prost(string, tag = "3")]
+    pub(crate) volume_mount_group: String,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -101,6 +103,8 @@ pub(crate) struct Volume {
     pub(crate) capacity_bytes: i64,
     #[prost(string, tag = "2")]
     pub(crate) id: String,
+    #[prost(btree_map = "string, string", tag = "3")]
+    pub(crate) context: BTreeMap<String, String>,
     #[prost(message, optional, tag = "4")]
     pub(crate) source: Option<ContentSource>,
 }
@@ -115,14 +119,32 @@ pub(crate) struct OneVolume {
 pub(crate) struct ValidateCapabilities {
     #[prost(string, tag = "1")]
     pub(crate) volume_id: String,
+    #[prost(btree_map = "string, string", tag = "2")]
+    pub(crate) context: BTreeMap<String, String>,
     #[prost(message, repeated, tag = "3")]
     pub(crate) capabilities: Vec<VolumeCapability>,
+    #[prost(btree_map = "string, string", tag = "4")]
+    pub(crate) parameters: BTreeMap<String, String>,
+    #[prost(btree_map = "string, string", tag = "6")]
+    pub(crate) mutable_parameters: BTreeMap<String, String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(crate) struct Confirmation {
+    #[prost(btree_map = "string, string", tag = "1")]
+    pub(crate) context: BTreeMap<String, String>,
     #[prost(message, repeated, tag = "2")]
     pub(crate) capabilities: Vec<VolumeCapability>,
+    #[prost(btree_map = "string, string", tag = "3")]
+    pub(crate) parameters: BTreeMap<String, String>,
+}
+
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(crate) struct GetCapacity {
+    #[prost(message, repeated, tag = "1")]
+    pub(crate) capabilities: Vec<VolumeCapability>,
+    #[prost(btree_map = "string, string", tag = "2")]
+    pub(crate) parameters: BTreeMap<String, String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -167,6 +189,8 @@ pub(crate) struct ExpandVolume {
     pub(crate) volume_id: String,
     #[prost(message, optional, tag = "2")]
     pub(crate) capacity_range: Option<CapacityRange>,
+    #[prost(message, optional, tag = "4")]
+    pub(crate) capability: Option<VolumeCapability>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -175,16 +199,22 @@ pub(crate) struct CreateSnapshot {
     pub(crate) source_volume_id: String,
     #[prost(string, tag = "2")]
     pub(crate) name: String,
+    #[prost(btree_map = "string, string", tag = "4")]
+    pub(crate) parameters: BTreeMap<String, String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(crate) struct Timestamp {
     #[prost(int64, tag = "1")]
     pub(crate) seconds: i64,
+    #[prost(int32, tag = "2")]
+    pub(crate) nanos: i32,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(crate) struct Snapshot {
+    #[prost(int64, tag = "1")]
+    pub(crate) size_bytes: i64,
     #[prost(string, tag = "2")]
     pub(crate) id: String,
     #[prost(string, tag = "3")]
@@ -242,6 +272,7 @@ pub(crate) struct Usage {
     pub(crate) unit: i32,
 }
 
+/// Kubernetes reads this up to 1.36, and [`VolumeHealth`] from then on.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(crate) struct Condition {
     #[prost(bool, tag = "1")]
@@ -256,4 +287,36 @@ pub(crate) struct VolumeStats {
     pub(crate) usage: Vec<Usage>,
     #[prost(message, optional, tag = "2")]
     pub(crate) condition: Option<Condition>,
+}
+
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(crate) struct HealthStatus {
+    #[prost(int32, tag = "1")]
+    pub(crate) status: i32,
+    #[prost(string, tag = "2")]
+    pub(crate) reason: String,
+    #[prost(string, tag = "3")]
+    pub(crate) message: String,
+}
+
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(crate) struct VolumeHealth {
+    #[prost(string, tag = "1")]
+    pub(crate) volume_id: String,
+    #[prost(message, repeated, tag = "2")]
+    pub(crate) statuses: Vec<HealthStatus>,
+}
+
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(crate) struct HealthReport {
+    #[prost(message, optional, tag = "1")]
+    pub(crate) health: Option<VolumeHealth>,
+}
+
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(crate) struct NodeInfo {
+    #[prost(string, tag = "1")]
+    pub(crate) id: String,
+    #[prost(int64, tag = "2")]
+    pub(crate) max_volumes: i64,
 }

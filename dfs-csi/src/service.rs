@@ -1,9 +1,11 @@
 //! Routes calls, and answers those about the driver itself.
 
+use std::time::Duration;
+
 use prost::Message;
 
 use crate::controller::Controller;
-use crate::messages::{Capabilities, Capability, Empty, Id, Kind, PluginInfo};
+use crate::messages::{Capabilities, Capability, Empty, Kind, PluginInfo};
 use crate::node::Node;
 use crate::status::{Answer, Code};
 
@@ -12,11 +14,12 @@ const NAME: &str = "dfs.csi";
 const CONTROLLER_SERVICE: i32 = 1;
 const ONLINE_EXPANSION: i32 = 1;
 
-/// Creating, listing, capacity, snapshots, their list, clones and expansion.
-const OF_CONTROLLER: [i32; 7] = [1, 3, 4, 5, 6, 7, 9];
+/// Creating, listing, capacity, snapshots, their list, clones, expansion, and the access modes that
+/// tell one pod from several on a node.
+const OF_CONTROLLER: [i32; 8] = [1, 3, 4, 5, 6, 7, 9, 13];
 
-/// Statistics, and the condition of a volume. Kubernetes itself enforces `ReadWriteOncePod`.
-const OF_NODE: [i32; 2] = [2, 4];
+/// Statistics, the condition of a volume, those access modes, and the health of a volume.
+const OF_NODE: [i32; 4] = [2, 4, 5, 7];
 
 #[derive(Debug)]
 pub enum Service {
@@ -58,27 +61,35 @@ impl Service {
             }
             // A restart of the driver cures nothing that is wrong with the cluster.
             (_, "Identity/Probe") => Ok(Empty {}.encode_to_vec()),
-            (Self::Controller(it), _) if name.starts_with("Controller/") => {
-                it.call(|it| match &name["Controller/".len()..] {
-                    "ControllerGetCapabilities" => Ok(capabilities(&OF_CONTROLLER).encode_to_vec()),
-                    "CreateVolume" => unary(bytes, |request| it.create(request)),
-                    "DeleteVolume" => unary(bytes, |request| it.delete(request)),
-                    "ValidateVolumeCapabilities" => unary(bytes, |request| it.validate(request)),
-                    "ListVolumes" => unary(bytes, |request| it.list(request)),
-                    "GetCapacity" => unary(bytes, |Empty {}| it.capacity()),
-                    "ControllerExpandVolume" => unary(bytes, |request| it.expand(request)),
-                    "CreateSnapshot" => unary(bytes, |request| it.create_snapshot(request)),
-                    "DeleteSnapshot" => unary(bytes, |request| it.delete_snapshot(request)),
-                    "ListSnapshots" => unary(bytes, |request| it.list_snapshots(request)),
-                    _ => Err(Code::Unimplemented.because(method)),
-                })
+            (Self::Controller(_), "Controller/ControllerGetCapabilities") => {
+                Ok(capabilities(&OF_CONTROLLER).encode_to_vec())
             }
+            (Self::Controller(it), "Controller/CreateVolume") => unary(bytes, |request| it.create(request)),
+            (Self::Controller(it), "Controller/DeleteVolume") => unary(bytes, |request| it.delete(request)),
+            (Self::Controller(it), "Controller/ValidateVolumeCapabilities") => {
+                unary(bytes, |request| it.validate(request))
+            }
+            (Self::Controller(it), "Controller/ListVolumes") => unary(bytes, |request| it.list(request)),
+            (Self::Controller(it), "Controller/GetCapacity") => unary(bytes, |request| it.capacity(request)),
+            (Self::Controller(it), "Controller/ControllerExpandVolume") => unary(bytes, |request| it.expand(request)),
+            (Self::Controller(it), "Controller/CreateSnapshot") => unary(bytes, |request| it.create_snapshot(request)),
+            (Self::Controller(it), "Controller/DeleteSnapshot") => unary(bytes, |request| it.delete_snapshot(request)),
+            (Self::Controller(it), "Controller/ListSnapshots") => unary(bytes, |request| it.list_snapshots(request)),
             (Self::Node(_), "Node/NodeGetCapabilities") => Ok(capabilities(&OF_NODE).encode_to_vec()),
-            (Self::Node(it), "Node/NodeGetInfo") => Ok(Id { id: it.id.clone() }.encode_to_vec()),
+            (Self::Node(it), "Node/NodeGetInfo") => Ok(it.info().encode_to_vec()),
             (Self::Node(it), "Node/NodePublishVolume") => unary(bytes, |request| it.publish(request)),
             (Self::Node(it), "Node/NodeUnpublishVolume") => unary(bytes, |request| it.unpublish(request)),
             (Self::Node(it), "Node/NodeGetVolumeStats") => unary(bytes, |request| it.stats(request)),
+            (Self::Node(it), "Node/NodeGetVolumeHealth") => unary(bytes, |request| it.health(request)),
             _ => Err(Code::Unimplemented.because(method)),
+        }
+    }
+
+    /// Does what no call has asked for, or has waited for. Returns when to do that again.
+    pub(crate) fn sweep(&self) -> Duration {
+        match self {
+            Self::Controller(it) => it.sweep(),
+            Self::Node(it) => it.sweep(),
         }
     }
 }

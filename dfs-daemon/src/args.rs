@@ -57,6 +57,22 @@ pub struct MountArgs {
     /// Another command has made the mount point for itself; remove it at the end
     #[arg(long, hide = true)]
     pub temporary: bool,
+    #[command(flatten)]
+    pub managed: ManagedArgs,
+}
+
+/// How `dfs csi mounter` starts the mount of a volume.
+#[derive(Debug, Args)]
+pub struct ManagedArgs {
+    /// Where the processes of this mount meet, each to take it over from the last
+    #[arg(long, hide = true, requires = "foreground")]
+    pub rendezvous: Option<PathBuf>,
+    /// Use these instead of the configured ones
+    #[arg(long, hide = true, requires = "foreground")]
+    pub credentials: Option<PathBuf>,
+    /// Show only this directory
+    #[arg(long, hide = true, requires = "foreground")]
+    pub subdirectory: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
@@ -64,6 +80,9 @@ pub struct GuardArgs {
     pub mount_point: PathBuf,
     /// The process that serves the mount
     pub process: u32,
+    /// Leave the connection to a keeper, unless the process cannot end
+    #[arg(long)]
+    pub kept: bool,
 }
 
 #[derive(Debug, Args)]

@@ -50,7 +50,7 @@ impl Adapter {
     ) -> Self {
         Self {
             lists,
-            root: client.root(),
+            root: kernel.root,
             kernel: Arc::clone(&kernel),
             handlers: Arc::new(Handlers::new(client, runtime, kernel, lists, times)),
         }
@@ -96,9 +96,9 @@ impl Filesystem for Adapter {
         Ok(())
     }
 
-    /// [`crate::signals`] watches the callers instead.
-    fn interrupt(&self, _request: &Request, _interrupted: RequestId) -> std::result::Result<(), Errno> {
-        Err(Errno::ENOSYS)
+    fn interrupt(&self, _request: &Request, interrupted: RequestId) -> std::result::Result<(), Errno> {
+        self.handlers.interrupt(interrupted.0);
+        Ok(())
     }
 
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {

@@ -14,6 +14,7 @@ use dfs_common::{FileHandleId, InodeId};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
+use crate::callers::PidNamespace;
 use crate::handlers::Handlers;
 use crate::notifications;
 use crate::pause::LockCall;
@@ -33,6 +34,16 @@ pub struct Handover {
     pub client: dfs_client::handover::Handover,
     pub(crate) negotiated: Negotiated,
     pub(crate) handlers: HandlersState,
+    /// `None`: the mount begins where its session does, and was made in this process.
+    #[serde(default)]
+    pub(crate) origin: Option<Origin>,
+}
+
+/// What is fixed when a mount is made.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Origin {
+    pub(crate) root: InodeId,
+    pub(crate) pids: Option<PidNamespace>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -69,10 +80,11 @@ pub(crate) struct LiveMount {
     pub(crate) handlers: Arc<Handlers>,
     pub(crate) device: Weak<File>,
     pub(crate) threads: usize,
+    pub(crate) origin: Origin,
     pub(crate) negotiated: Negotiated,
 }
 
-/// Replaces this process, and returns only if it cannot.
+/// Replaces or ends this process, and returns only if it cannot.
 pub(crate) type Replace<'a> = &'a mut (dyn FnMut(&Handover, BorrowedFd<'_>) -> io::Error + Send);
 
 impl LiveMount {
@@ -125,6 +137,7 @@ impl LiveMount {
                 client,
                 negotiated: self.negotiated,
                 handlers: self.handlers.state(),
+                origin: Some(self.origin),
             };
             NotReplaced::Start(replace(&handover, device.as_fd()))
         });

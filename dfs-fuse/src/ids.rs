@@ -89,11 +89,17 @@ impl Ids {
         set: &mut SetAttributes,
     ) -> Result<()> {
         let Some(host) = &self.0 else {
-            crate::ownership::check(present, (caller, thread), set)?;
+            // The group checks all changes of a user's mount, whose owners are not those of this
+            // machine.
+            if present.rights.is_none() {
+                crate::ownership::check(present, (caller, thread), set)?;
+            }
             (set.uid, set.gid) = convert::owner_there(present, (set.uid, set.gid));
             return Ok(());
         };
-        if caller.uid != present.uid && host.map.uids.to_cluster(0) != Some(caller.uid) {
+        if host.map.is_identity() {
+            crate::ownership::check(present, (caller, thread), set)?;
+        } else if caller.uid != present.uid && host.map.uids.to_cluster(0) != Some(caller.uid) {
             return Err(Refusal::NotOwner(present.inode).into());
         }
         let (uids, gids) = halves(host);

@@ -15,6 +15,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::callers::UNSEEN;
 use crate::open_files::{OpenFile, OpenFiles, Question};
 use crate::recent::Recent;
 use crate::{notifications, processes};
@@ -59,7 +60,7 @@ pub(crate) struct Device {
 #[derive(Debug, Default)]
 pub(crate) struct Kernel {
     /// The inode where the mount begins. The kernel's number for it is 1.
-    root: InodeId,
+    pub(crate) root: InodeId,
     device: OnceLock<Device>,
     threads: OnceLock<Vec<u32>>,
     /// Lookups that wait for the cluster. Nobody knows yet which files they are about.
@@ -323,6 +324,9 @@ impl KernelCache for Kernel {
     }
 
     fn mapped_by(&self, process: u32) -> Vec<InodeId> {
+        if process == UNSEEN {
+            return self.files.all();
+        }
         let number = self.device.get().and_then(|device| device.number);
         number.map_or_else(Vec::new, |number| processes::mapped_by(process, number))
     }

@@ -2,10 +2,11 @@
 //!
 //! This crate only translates between the types of the kernel and those of the client. Invariants:
 //! every request is answered exactly once; a request never blocks a FUSE thread while it waits for
-//! the cluster; a request whose process was killed is answered at once, so that the process can
-//! exit.
+//! the cluster; a wait for a lock ends with any signal; another request is answered at once if its
+//! process is seen to be killed, and else by the client's deadline.
 
 mod access_times;
+mod callers;
 mod capabilities;
 mod convert;
 mod directory;
@@ -18,6 +19,7 @@ mod ids;
 mod kernel;
 mod locks;
 mod mount;
+mod mount_error;
 pub mod mounts;
 mod moved;
 mod next_names;
@@ -32,18 +34,22 @@ mod privileges;
 mod processes;
 mod readers;
 mod recent;
+mod recovery;
 mod requests;
 mod restarts;
 mod resumed;
 mod signals;
 mod stat;
 mod transfer;
+mod unmount;
 mod wal;
 
 pub use access_times::AccessTimes;
 pub use following::Follower;
 pub use handover::{Handover, NotReplaced};
 pub use mount::{
-    Checks, Connection, IfInUse, MountError, MountOptions, Mounted, check_mount_point, mount, remount,
-    resolve_mount_point, resume, unmount,
+    Checks, Earlier, MountOptions, Mounted, check_mount_point, mount, remount, resolve_mount_point, resume,
 };
+pub use mount_error::MountError;
+pub use recovery::Recovery;
+pub use unmount::{Connection, IfInUse, unmount};

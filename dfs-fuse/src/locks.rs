@@ -61,14 +61,14 @@ impl From<bool> for OnConflict {
     }
 }
 
-/// How a blocking call waits. `thread` is 0 if this process cannot see the thread, for example one
-/// of another container.
-pub(crate) fn wait_of(family: LockFamily, thread: u32) -> LockWait {
-    if family != LockFamily::Record || thread == 0 {
-        return LockWait::Always;
+/// How a blocking call waits. `None`: this process cannot see the call, for example in another
+/// container.
+pub(crate) fn wait_of(family: LockFamily, thread: u32) -> Option<LockWait> {
+    if family != LockFamily::Record {
+        return Some(LockWait::Always);
     }
     let named = when_asleep(|| std::fs::read_to_string(format!("/proc/{thread}/syscall")).ok());
-    wait_in(named.as_deref().unwrap_or_default())
+    named.as_deref().map(wait_in)
 }
 
 /// The kernel names the call only of a thread that sleeps. On a busy machine the request can arrive

@@ -1,4 +1,4 @@
-//! Mounting and unmounting.
+//! Makes a mount, and begins to serve it.
 //!
 //! Root mounts with the system call alone, as file system type `fuse.dfs`, and needs no FUSE
 //! package. Other users need the setuid helper `fusermount3` (package fuse3), which fuser calls.
@@ -7,30 +7,33 @@
 
 use std::ffi::CString;
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
-use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::thread;
 
 use dfs_client::Client;
+use dfs_common::InodeId;
 use fuser::{Config, MountOption, Session, SessionACL};
-use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
 use rustix::mount::{MountFlags, UnmountFlags};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 use crate::access_times::AccessTimes;
+use crate::callers::{self, PidNamespace};
 use crate::capabilities::{self, AccessLists};
 use crate::filesystem::Adapter;
-use crate::handover::{Handover, LiveMount, NotReplaced, Replace};
+use crate::handover::{Handover, LiveMount, NotReplaced, Origin, Replace};
 use crate::kernel::{Device, Kernel};
+use crate::mount_error::MountError;
 use crate::mounts::{self, FILE_SYSTEM_TYPE};
+use crate::recovery::{self, Recovery};
 use crate::resumed;
+use crate::unmount::Connection;
 
 /// Window of sequential read-ahead. The kernel starts every FUSE mount with 128 KiB, which keeps
 /// one small request in flight; this window keeps several requests of 1 MiB in flight.
@@ -42,6 +45,8 @@ const READ_AHEAD_KIB: u32 = 4096;
 pub struct MountOptions {
     /// As returned by [`resolve_mount_point`].
     pub mount_point: PathBuf,
+    /// The directory that a new mount shows. `None`: the root of the client.
+    pub root: Option<InodeId>,
     /// The source that `mount` and `df` show: the path of the cluster file.
     pub source: String,
     pub read_only: bool,
@@ -107,45 +112,6 @@ pub enum Checks {
     Both,
 }
 
-/// Why mounting or unmounting failed, in one line each.
-#[derive(Debug, thiserror::Error)]
-pub enum MountError {
-    #[error("mount point {0} does not exist; create it first: mkdir -p {0}")]
-    Missing(PathBuf),
-    #[error("mount point {0} is not a directory")]
-    NotDirectory(PathBuf),
-    #[error("mount point {0} is not empty; mount on an empty directory")]
-    NotEmpty(PathBuf),
-    #[error("mount point {path} is busy: {file_system} is mounted there already; unmount it first: dfs umount {path}")]
-    Busy { path: PathBuf, file_system: String },
-    #[error("mount point {0} holds a mount whose process is gone; remove it first: dfs umount --force {0}")]
-    Dead(PathBuf),
-    #[error("mount point {path} cannot be used: {source}")]
-    Unusable { path: PathBuf, source: io::Error },
-    #[error("there is no /dev/fuse; load the kernel's module (modprobe fuse) or give the container the device")]
-    NoDevice,
-    #[error("/dev/fuse cannot be opened: {0}; mount as root, or as a user who may use the device")]
-    Device(io::Error),
-    #[error("not permitted to mount on {0}; root needs CAP_SYS_ADMIN, others need fusermount3 (package fuse3)")]
-    NotPermitted(PathBuf),
-    #[error("allow_other is refused; without root, it needs the line user_allow_other in /etc/fuse.conf")]
-    OthersNotAllowed,
-    #[error("{0} is busy: a file there is open for writing")]
-    Written(PathBuf),
-    #[error("mounting on {path} failed: {source}")]
-    Mount { path: PathBuf, source: io::Error },
-    #[error("{0} is not mounted")]
-    NotMounted(PathBuf),
-    #[error(
-        "{0} is busy: a process has a file or its working directory there; stop it, or detach: dfs umount --force {0}"
-    )]
-    InUse(PathBuf),
-    #[error("unmounting {path} failed: {source}")]
-    Unmount { path: PathBuf, source: io::Error },
-    #[error("the list of mounts cannot be read: {0}")]
-    MountTable(io::Error),
-}
-
 /// A mount that is being served.
 #[derive(Debug)]
 pub struct Mounted {
@@ -168,6 +134,21 @@ impl Mounted {
     /// replace this process, or else return why it cannot.
     pub fn hand_over<'a>(&'a self, replace: Replace<'a>) -> Pin<Box<dyn Future<Output = NotReplaced> + 'a>> {
         Box::pin(self.served.hand_over(&self.mount_point, replace))
+    }
+
+    /// What a keeper needs: the state for the next process, and a descriptor of its own.
+    ///
+    /// # Errors
+    /// If the mount has ended, or /dev/fuse cannot be opened.
+    pub fn for_keeper(&self) -> io::Result<(Recovery, OwnedFd)> {
+        let device = self.served.device.upgrade().ok_or(io::ErrorKind::NotConnected)?;
+        let recovery = Recovery {
+            mount_point: self.mount_point.clone(),
+            session: self.served.client.session(),
+            negotiated: self.served.negotiated,
+            origin: self.served.origin,
+        };
+        Ok((recovery, recovery::clone_device(&*device)?))
     }
 
     #[must_use]
@@ -253,13 +234,52 @@ pub fn mount(client: &Client, runtime: &Handle, options: &MountOptions) -> Resul
     serve(client, runtime, options, None)
 }
 
-/// Serves the mount of an earlier program. The client must have reopened its files. Nothing may
-/// touch the mount point before this returns.
+/// What is left of the process that has served a mount before.
+#[derive(Clone, Copy, Debug)]
+pub enum Earlier<'a> {
+    /// The client must have reopened its files.
+    Handover(&'a Handover),
+    /// The device is that of a keeper.
+    Recovery(&'a Recovery),
+}
+
+impl Earlier<'_> {
+    const fn origin(self) -> Option<Origin> {
+        match self {
+            Self::Handover(handover) => handover.origin,
+            Self::Recovery(recovery) => Some(recovery.origin),
+        }
+    }
+
+    fn session(
+        self,
+        adapter: Adapter,
+        device: &OwnedFd,
+        lists: AccessLists,
+        config: Config,
+    ) -> io::Result<Session<Adapter>> {
+        let wanted = capabilities::wanted_bits(lists);
+        match self {
+            Self::Handover(handover) => {
+                adapter.handlers.restore(handover);
+                resumed::session(adapter, device, (handover.negotiated, wanted), config)
+            }
+            Self::Recovery(state) => {
+                adapter.handlers.recover(state);
+                // What this process reads must fail when it dies, although the keeper lives.
+                let device = recovery::clone_device(device)?;
+                resumed::session(adapter, &device, (state.negotiated, wanted), config)
+            }
+        }
+    }
+}
+
+/// Serves the mount of an earlier program. Nothing may touch the mount point before this returns.
 pub fn resume(
     client: &Client,
     runtime: &Handle,
     options: &MountOptions,
-    earlier: (&Handover, &OwnedFd),
+    earlier: (Earlier<'_>, &OwnedFd),
 ) -> Result<Mounted, MountError> {
     serve(client, runtime, options, Some(earlier))
 }
@@ -276,14 +296,19 @@ fn serve(
     client: &Client,
     runtime: &Handle,
     options: &MountOptions,
-    earlier: Option<(&Handover, &OwnedFd)>,
+    earlier: Option<(Earlier<'_>, &OwnedFd)>,
 ) -> Result<Mounted, MountError> {
     let path = options.mount_point.clone();
     let failed = |source| MountError::Mount {
         path: path.clone(),
         source,
     };
-    let (lists, kernel) = (access_lists(options), Arc::new(Kernel::new(client.root())));
+    let origin = earlier.and_then(|(earlier, _)| earlier.origin()).unwrap_or(Origin {
+        root: options.root.unwrap_or_else(|| client.root()),
+        pids: PidNamespace::own(),
+    });
+    callers::begin(origin.pids);
+    let (lists, kernel) = (access_lists(options), Arc::new(Kernel::new(origin.root)));
     let adapter = Adapter::new(
         client.clone(),
         runtime.clone(),
@@ -302,10 +327,8 @@ fn serve(
         }
         failed(error)
     };
-    let session = if let Some((handover, device)) = earlier {
-        handlers.restore(handover);
-        let features = (handover.negotiated, capabilities::wanted_bits(lists));
-        resumed::session(adapter, device, features, config).map_err(failed)?
+    let session = if let Some((earlier, device)) = earlier {
+        earlier.session(adapter, device, lists, config).map_err(failed)?
     } else if is_root {
         let device = mount_as_root(options)?;
         Session::from_fd(adapter, device, config.acl, config).map_err(unmounted)?
@@ -319,28 +342,17 @@ fn serve(
     // The kernel fails requests once the last descriptor of the device is closed, so this one must
     // not outlive the session.
     let device = Arc::new(File::from(session.as_fd().try_clone_to_owned().map_err(unmounted)?));
-    let connection = Connection::of(&path).ok();
-    let may_wait = is_root || connection.as_ref().is_some_and(Connection::can_abort);
-    if !may_wait {
-        tracing::warn!(
-            "/sys/fs/fuse/connections is not mounted, so mappings on this mount see changes of other mounts only after \
-             a read, stat or open; mount it as root: mount -t fusectl none /sys/fs/fuse/connections"
-        );
-    }
-    kernel.connect(Device {
-        file: Arc::downgrade(&device),
-        number: connection.and_then(|connection| connection.number()),
-        may_wait,
-    });
+    kernel.connect(describe_device(&path, &device));
     let served = LiveMount {
         client: client.clone(),
         handlers: Arc::clone(&handlers),
         device: Arc::downgrade(&device),
         threads,
+        origin,
         negotiated: kernel.negotiated.get().copied().unwrap_or_default(),
     };
     client.connect_kernel(kernel);
-    if let Some((handover, _)) = earlier {
+    if let Some((Earlier::Handover(handover), _)) = earlier {
         handlers.go_on(handover, &device);
     }
     let (ended, waiting) = oneshot::channel();
@@ -358,6 +370,22 @@ fn serve(
         ended: waiting.into(),
         served,
     })
+}
+
+fn describe_device(mount_point: &Path, device: &Arc<File>) -> Device {
+    let connection = Connection::of(mount_point).ok();
+    let may_wait = rustix::process::geteuid().is_root() || connection.as_ref().is_some_and(Connection::can_abort);
+    if !may_wait {
+        tracing::warn!(
+            "/sys/fs/fuse/connections is not mounted, so mappings on this mount see changes of other mounts only after \
+             a read, stat or open; mount it as root: mount -t fusectl none /sys/fs/fuse/connections"
+        );
+    }
+    Device {
+        file: Arc::downgrade(device),
+        number: connection.and_then(|connection| connection.number()),
+        may_wait,
+    }
 }
 
 /// Changes whether a mount is read-only and synchronous, and whether devices, set-user-ID bits and
@@ -469,142 +497,10 @@ fn widen_read_ahead(mount_point: &Path) {
     }
 }
 
-/// The kernel's side of a mount, to be aborted when the mount's process has died.
-#[derive(Debug)]
-pub struct Connection {
-    path: PathBuf,
-    device: String,
-    /// Aborts this connection and no later one. `None` if the kernel's directory of connections
-    /// (fusectl) is not mounted.
-    control: Option<File>,
-}
-
-impl Connection {
-    /// The connection of the mount on `path`.
-    ///
-    /// # Errors
-    /// If nothing is mounted there.
-    pub fn of(path: &Path) -> io::Result<Self> {
-        let entry = mounts::mounted_on(path)?.filter(|entry| entry.file_system == FILE_SYSTEM_TYPE);
-        let device = entry.ok_or(io::ErrorKind::NotFound)?.device;
-        let minor = device.rsplit(':').next().unwrap_or_default();
-        let control = File::options()
-            .write(true)
-            .open(format!("/sys/fs/fuse/connections/{minor}/abort"));
-        Ok(Self {
-            path: path.to_owned(),
-            control: control.ok(),
-            device,
-        })
-    }
-
-    /// Whether this user may call [`Connection::abort`].
-    #[must_use]
-    pub fn can_abort(&self) -> bool {
-        self.control.is_some() || rustix::process::geteuid().is_root()
-    }
-
-    fn number(&self) -> Option<(u32, u32)> {
-        let (major, minor) = self.device.split_once(':')?;
-        Some((major.parse().ok()?, minor.parse().ok()?))
-    }
-
-    /// Ends all requests. The mount stays, so that no program writes into the directory below it.
-    ///
-    /// # Errors
-    /// The kernel's error.
-    pub fn abort(self) -> io::Result<()> {
-        if let Some(mut control) = self.control {
-            return control.write_all(b"1");
-        }
-        if mounts::mounted_on(&self.path)?.is_none_or(|entry| entry.device != self.device) {
-            return Ok(());
-        }
-        // The kernel does not unmount what is in use. This sends no request to the mount.
-        let _used = rustix::fs::open(&self.path, OFlags::PATH | OFlags::DIRECTORY, Mode::empty())?;
-        match rustix::mount::unmount(&self.path, UnmountFlags::NOFOLLOW | UnmountFlags::FORCE) {
-            Ok(()) | Err(Errno::BUSY) => Ok(()),
-            Err(error) => Err(error.into()),
-        }
-    }
-}
-
-/// What happens to a mount that is in use when it is unmounted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum IfInUse {
-    /// It stays.
-    Refuse,
-    /// Requests in progress are aborted. If it is still in use after that, it disappears from the
-    /// directory tree at once, and ends with its last user.
-    Detach,
-}
-
-impl From<bool> for IfInUse {
-    /// From the flag `--force`.
-    fn from(force: bool) -> Self {
-        if force { Self::Detach } else { Self::Refuse }
-    }
-}
-
-/// Unmounts `path`. Never waits for the cluster.
-///
-/// # Errors
-/// [`MountError::NotMounted`], [`MountError::InUse`], or the kernel's error.
-pub fn unmount(path: &Path, if_in_use: IfInUse) -> Result<(), MountError> {
-    if mounts::mounted_on(path).map_err(MountError::MountTable)?.is_none() {
-        return Err(MountError::NotMounted(path.to_path_buf()));
-    }
-    if !rustix::process::geteuid().is_root() {
-        return unmount_by_helper(path, if_in_use);
-    }
-    let plain = rustix::mount::unmount(path, UnmountFlags::NOFOLLOW);
-    let result = match plain {
-        Err(Errno::BUSY) if if_in_use == IfInUse::Detach => {
-            // FORCE aborts the connection, which ends every wait for an answer. After that the
-            // mount can be detached.
-            let forced = rustix::mount::unmount(path, UnmountFlags::NOFOLLOW | UnmountFlags::FORCE);
-            forced.or_else(|_| rustix::mount::unmount(path, UnmountFlags::NOFOLLOW | UnmountFlags::DETACH))
-        }
-        other => other,
-    };
-    result.map_err(|error| match error {
-        Errno::BUSY => MountError::InUse(path.to_path_buf()),
-        other => MountError::Unmount {
-            path: path.to_path_buf(),
-            source: other.into(),
-        },
-    })
-}
-
-fn unmount_by_helper(path: &Path, if_in_use: IfInUse) -> Result<(), MountError> {
-    let mut helper = Command::new("fusermount3");
-    helper.arg("-u");
-    if if_in_use == IfInUse::Detach {
-        helper.arg("-z");
-    }
-    let failed = |source| MountError::Unmount {
-        path: path.to_path_buf(),
-        source,
-    };
-    let output = helper
-        .arg("--")
-        .arg(path)
-        .stdin(Stdio::null())
-        .output()
-        .map_err(failed)?;
-    if output.status.success() {
-        return Ok(());
-    }
-    let said = String::from_utf8_lossy(&output.stderr).trim().replace('\n', "; ");
-    if said.contains("busy") {
-        return Err(MountError::InUse(path.to_path_buf()));
-    }
-    Err(failed(io::Error::other(said)))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::unmount::{IfInUse, unmount};
 
     #[test]
     fn each_bad_mount_point_has_its_line() {
@@ -644,6 +540,7 @@ mod tests {
     fn the_kernel_is_told_type_and_owner() {
         let options = |allow_other, checks| MountOptions {
             mount_point: PathBuf::new(),
+            root: None,
             source: String::new(),
             read_only: false,
             allow_other,

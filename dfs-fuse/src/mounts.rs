@@ -19,6 +19,8 @@ pub struct MountEntry {
     pub file_system: String,
     pub source: OsString,
     pub is_read_only: bool,
+    /// Those of this mount point, such as `ro,noexec`.
+    pub options: String,
 }
 
 impl MountEntry {
@@ -67,7 +69,7 @@ fn parse_line(line: &[u8]) -> Option<MountEntry> {
     let root = unescape(fields.next()?);
     let mount_point = unescape(fields.next()?);
     let is_ro = |options: &[u8]| options.split(|&byte| byte == b',').any(|option| option == b"ro");
-    let is_read_only = is_ro(fields.next()?);
+    let options = fields.next()?;
     let mut rest = fields.skip_while(|&field| field != b"-").skip(1);
     Some(MountEntry {
         device,
@@ -75,7 +77,8 @@ fn parse_line(line: &[u8]) -> Option<MountEntry> {
         mount_point: PathBuf::from(mount_point),
         file_system: String::from_utf8_lossy(rest.next()?).into_owned(),
         source: unescape(rest.next()?),
-        is_read_only: is_read_only || rest.next().is_some_and(is_ro),
+        is_read_only: is_ro(options) || rest.next().is_some_and(is_ro),
+        options: String::from_utf8_lossy(options).into_owned(),
     })
 }
 
@@ -126,6 +129,7 @@ mod tests {
                 file_system: FILE_SYSTEM_TYPE.into(),
                 source: "/etc/dfs/cluster.toml".into(),
                 is_read_only: false,
+                options: "rw,nosuid".into(),
             }
         );
     }

@@ -9,6 +9,9 @@
 //! thread is in a rename and finds a known inode under a new name, the lookup fails with `ESTALE`.
 //! The kernel then starts the call again without its cached names. It does so only once, so the
 //! second attempt is never refused.
+//!
+//! Any lookup by an unseen thread may be for a rename. So the first one that finds a known file
+//! under an unknown name fails, and other calls than renames start again too.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher, RandomState};
@@ -91,6 +94,19 @@ impl ShownNames {
         both.iter().any(|generation| generation.inodes.contains(&inode))
             && both.iter().find_map(|generation| generation.names.get(&key)) != Some(&inode)
             && !both.iter().any(|generation| generation.restarted.contains(&thread))
+    }
+
+    /// For an unseen thread: whether the kernel may have this inode under another name, and has
+    /// nothing under this one. The name then counts as shown, so the next lookup passes.
+    pub(crate) fn show_if_renamed(&mut self, now: Instant, place: Place<'_>, inode: InodeId) -> bool {
+        self.age(now);
+        let (key, both) = (self.hasher.hash_one(place), [&self.new, &self.old]);
+        let is_renamed = both.iter().any(|generation| generation.inodes.contains(&inode))
+            && !both.iter().any(|generation| generation.names.contains_key(&key));
+        if is_renamed {
+            self.show(now, place, inode);
+        }
+        is_renamed
     }
 
     /// A thread that is in a rename has found an inode under a new name.

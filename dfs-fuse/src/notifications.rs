@@ -40,6 +40,14 @@ fn notification(code: i32, data_bytes: u32, inode: InodeId, offset: i64, last_wo
     bytes
 }
 
+/// The kernel sends the requests again that were read and not answered. Returns whether it can do
+/// that, which Linux can from 6.9 on.
+pub(crate) fn resend(mut device: &File) -> bool {
+    const RESEND: i32 = 7;
+    let header = [&16_u32.to_ne_bytes()[..], &RESEND.to_ne_bytes(), &0_u64.to_ne_bytes()];
+    device.write_all(&header.concat()).is_ok()
+}
+
 /// The kernel drops the attributes, and ignores answers to the requests that it has begun. Returns
 /// whether it knew the inode.
 pub(crate) fn drop_attributes(mut device: &File, inode: InodeId) -> bool {

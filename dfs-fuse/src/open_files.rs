@@ -46,6 +46,10 @@ impl Table {
 }
 
 impl OpenFiles {
+    pub(crate) fn all(&self) -> Vec<InodeId> {
+        self.0.lock().files.keys().copied().collect()
+    }
+
     pub(crate) fn get(&self, inode: InodeId) -> Option<Arc<OpenFile>> {
         self.0.lock().files.get(&inode).map(|(_, file)| Arc::clone(file))
     }

@@ -25,8 +25,7 @@ pub(crate) fn check(
     (caller, thread): (Caller, u32),
     set: &SetAttributes,
 ) -> Result<(), NotOwner> {
-    // The group checks all changes of a user's mount, whose owners are not those of this machine.
-    if caller.uid == 0 || caller.uid == present.uid || present.rights.is_some() || thread == 0 {
+    if caller.uid == 0 || caller.uid == present.uid || thread == 0 {
         return Ok(());
     }
     let needed = if set.mode.is_some() { CAP_FOWNER } else { CAP_CHOWN };

@@ -25,6 +25,9 @@ pub(crate) struct LockCall {
     pub(crate) owner: (LockFamily, u64, u32),
     pub(crate) lock: (LockRange, LockKind),
     pub(crate) wait: LockWait,
+    /// It is not known whether a process or an open file description wants the lock.
+    #[serde(default)]
+    pub(crate) may_be_of_process: bool,
 }
 
 #[derive(Debug, Default)]

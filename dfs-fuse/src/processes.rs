@@ -6,6 +6,8 @@ use std::time::Duration;
 use dfs_common::InodeId;
 use tokio::time::Instant;
 
+use crate::callers::UNSEEN;
+
 /// A thread that has run for this long is past the few steps that follow a request or an answer.
 const STEPS_NS: u64 = 200_000;
 
@@ -13,8 +15,14 @@ const STEPS_NS: u64 = 200_000;
 const PATIENCE: Duration = Duration::from_millis(500);
 const PAUSE: Duration = Duration::from_millis(1);
 
+/// A thread that was woken usually gets a processor within this time.
+const UNSEEN_PAUSE: Duration = Duration::from_millis(2);
+
 /// Waits until a thread that was woken before this call has had a processor.
 pub(crate) async fn has_run(thread: u32) {
+    if thread == UNSEEN {
+        return tokio::time::sleep(UNSEEN_PAUSE).await;
+    }
     let until = Instant::now() + PATIENCE;
     let mut first_ns = None;
     while let Some(ns) = runtime_if_runnable(thread) {

@@ -1,6 +1,7 @@
 //! Runs requests concurrently. Each begins on its FUSE thread, and becomes a task of the runtime
 //! when it has to wait. Their number is bounded, and each is answered.
 
+use std::collections::HashMap;
 use std::future::Future;
 use std::pin::pin;
 use std::sync::Arc;
@@ -12,10 +13,12 @@ use dfs_metrics::{MOUNT, is_failure};
 use dfs_tasks::activity::{self, FinishedRequest};
 use dfs_tasks::{Span, contained, inline, trace};
 use fuser::{Errno, ReplyEmpty, Request};
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 
+use crate::callers;
 use crate::convert::errno;
 use crate::operation::Operation;
 use crate::recent::Recent;
@@ -35,6 +38,8 @@ pub(crate) struct Requests {
     runtime: Handle,
     slots: Arc<Semaphore>,
     waiters: Arc<Semaphore>,
+    /// Each ends a wait, by the kernel's number for its request.
+    waits: Arc<Mutex<HashMap<u64, CancellationToken>>>,
     recent: Arc<Recent>,
 }
 
@@ -56,7 +61,7 @@ impl Subject {
         Self {
             operation,
             inode,
-            thread: request.pid(),
+            thread: callers::thread(request),
             changes: false,
             uid: request.uid().unwrap_or(u32::MAX),
             bytes: 0,
@@ -135,6 +140,7 @@ impl Requests {
             runtime,
             slots: Arc::new(Semaphore::new(REQUESTS_IN_PROGRESS)),
             waiters: Arc::new(Semaphore::new(LOCKS_IN_PROGRESS)),
+            waits: Arc::default(),
             recent,
         }
     }
@@ -208,12 +214,18 @@ impl Requests {
         });
     }
 
+    /// The caller of this request has a signal to handle.
+    pub(crate) fn interrupt(&self, unique: u64) {
+        let stop = self.waits.lock().get(&unique).cloned();
+        stop.iter().for_each(CancellationToken::cancel);
+    }
+
     /// Runs work that may wait as long as its caller does. It takes none of the slots that bound
     /// other requests. `work` gets a token that is cancelled when the caller has a signal to
     /// handle, and must end soon after that.
     pub(crate) fn serve_wait<W>(
         &self,
-        subject: Subject,
+        (subject, unique): (Subject, u64),
         answer: impl FnOnce(std::result::Result<(), Errno>) + Send + 'static,
         work: impl FnOnce(CancellationToken) -> W,
     ) where
@@ -224,7 +236,8 @@ impl Requests {
         };
         self.recent.take(subject.thread, None);
         let stop = CancellationToken::new();
-        let work = work(stop.clone());
+        let (work, waits) = (work(stop.clone()), Arc::clone(&self.waits));
+        waits.lock().insert(unique, stop.clone());
         self.start(trace::draw(), async move {
             let _waiter = waiter;
             let mut work = pin!(contained(work));
@@ -236,6 +249,7 @@ impl Requests {
                     work.await
                 }
             };
+            waits.lock().remove(&unique);
             // A wait for a lock is not slow, so only its error gets a span.
             if let Err(error) = &result {
                 subject.span().end(Some(error));
@@ -322,6 +336,11 @@ fn slow(subject: Subject, took: Duration) {
 fn report(subject: Subject, error: &dfs_common::Error) -> Errno {
     let (operation, inode, thread) = (subject.operation.name(), subject.inode, subject.thread);
     let code = error.code;
+    // The kernel checks descriptors itself, so this handle is of a process that has crashed.
+    if code == ErrorCode::BadHandle {
+        tracing::debug!(operation, %inode, thread, "request failed: {}", error.detail);
+        return Errno::EIO;
+    }
     let wants_explaining = matches!(
         error.errno(),
         libc::EIO | libc::ETIMEDOUT | libc::EPROTO | libc::EAGAIN | libc::ENOLCK

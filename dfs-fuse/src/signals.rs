@@ -1,12 +1,13 @@
 //! Detects that the process behind a slow request has been killed.
 //!
-//! The mount answers FUSE_INTERRUPT with ENOSYS, after which the kernel sends no more of them. With
-//! nothing else, a process that waits for a request could not be killed before the request
-//! ends. So a slow request checks its caller's pending signals in /proc, and is answered with EINTR
-//! when one of them ends the process.
+//! The kernel sends FUSE_INTERRUPT for the first signal of any kind, and nothing for a later
+//! SIGKILL. That suits a wait for a lock, but programs expect other calls on files to outlast their
+//! signals. So a slow request checks its caller's pending signals in /proc, and is answered with
+//! EINTR when one of them ends the process.
 
 use std::time::Duration;
 
+use crate::callers::UNSEEN;
 use crate::processes::field;
 
 /// Faster requests are never checked, so the common path costs one timer.
@@ -16,9 +17,9 @@ const SLOW: Duration = Duration::from_millis(300);
 const POLL: Duration = Duration::from_millis(100);
 
 /// Returns when `thread` has a fatal signal pending. Never returns if it gets none, or if the
-/// thread is unknown (0: a request of the kernel itself, for read-ahead).
+/// thread is unseen.
 pub(crate) async fn killed(thread: u32) {
-    if thread == 0 {
+    if thread == UNSEEN {
         return std::future::pending().await;
     }
     let path = format!("/proc/{thread}/status");
@@ -39,16 +40,20 @@ pub(crate) async fn killed(thread: u32) {
 const POLL_WAITER: Duration = Duration::from_millis(50);
 
 /// Returns when the thread has any signal to handle. That ends the wait for a lock on a local disk
-/// too.
+/// too. It covers the requests for which no FUSE_INTERRUPT arrives: those that an earlier program
+/// has read, and all on a connection where one has answered it with ENOSYS.
 pub(crate) async fn interrupted(thread: u32) {
-    if thread == 0 {
+    if thread == UNSEEN {
         return std::future::pending().await;
     }
     let path = format!("/proc/{thread}/status");
+    let mut was_seen = false;
     loop {
         tokio::time::sleep(POLL_WAITER).await;
         match std::fs::read_to_string(&path) {
-            Ok(status) if !signal_pending(&status) && !has_ended(&status) => {}
+            Ok(status) if !signal_pending(&status) && !has_ended(&status) => was_seen = true,
+            // /proc may hide the processes of other users.
+            Err(_) if !was_seen => return std::future::pending().await,
             // Also when the thread is gone, since nobody waits for the lock any more.
             Ok(_) | Err(_) => return,
         }

@@ -55,7 +55,8 @@ impl KeyService {
         Ok(certificate)
     }
 
-    /// The certificate outlives a revocation of the asker, so it cannot ask for a successor.
+    /// The certificate outlives a revocation of the asker, so it cannot ask for a successor. But
+    /// one that confines the asker to a volume is revoked with the asker's, and renews itself.
     pub(crate) async fn delegate(
         &self,
         peer: PeerIdentity,
@@ -68,12 +69,20 @@ impl KeyService {
         if !matches!(name.role, Role::Client | Role::Admin) || self.metadata.issue(name).await? != issue {
             return Err(KeyError::Forbidden(by, "act for a server, or for a revoked certificate").into());
         }
+        // The asker may have been revoked since this server last heard of revocations.
+        if name.member() == by && issue != peer.issue {
+            return Err(KeyError::Forbidden(by, "act for a later certificate than its own").into());
+        }
         self.record(
             (by, UpdateId::fresh()),
             MemberEvent::LogIn(format!("to act for {name}")),
         )
         .await?;
-        let term = Term::new(self.now(), Term::OF_LOGIN, Renewal::ByLogin);
+        let term = if name != by && name.member() == by {
+            Term::new(self.now(), Term::USUAL, Renewal::Automatic)
+        } else {
+            Term::new(self.now(), Term::OF_LOGIN, Renewal::ByLogin)
+        };
         Ok(KeyResponse::Certificate(self.authority.certify(
             (name, issue),
             key,

@@ -78,6 +78,7 @@ fn authorize(peer: NodeName, request: &KeyRequest) -> Result<(), KeyError> {
         KeyRequest::Store { .. } => (&[Role::Admin, Role::Keys], "provide a master key"),
         KeyRequest::Update(_) | KeyRequest::JoinTokens => (&[Role::Admin], "admit members or change keys"),
         KeyRequest::Backup { .. } | KeyRequest::Backups(_) => (&[Role::Admin], "back up the keys"),
+        KeyRequest::Delegate(it) if it.name != peer && it.name.member() == peer => return Ok(()),
         KeyRequest::Delegate(_) => (&[Role::Admin], "act for others"),
         KeyRequest::Renew(_) => return Ok(()),
         KeyRequest::S3Secret(_) if UserId::of(peer).is_some() => (&[], "have the secret of an S3 key"),
@@ -216,7 +217,7 @@ impl KeyService {
             return Err(KeyError::VolumeLost(id).into());
         }
         self.catch_up(id, range).await?;
-        self.note_fetch(asker, id).await?;
+        self.note_fetch(asker.member(), id).await?;
         let fetched = self.change(id, |volume, master| {
             let now = self.now();
             if purpose == KeyUse::Create && volume.current_for_s(now) == 0 {

@@ -9,7 +9,7 @@ use std::convert::Infallible;
 use std::future;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http_body_util::Full;
@@ -19,13 +19,13 @@ use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use parking_lot::Mutex;
-use prometheus_client::registry::Registry;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
 use crate::catalogue::{Process, Reading};
-use crate::encode::{Format, Metrics, encode, registry};
+use crate::encode::Format;
+use crate::page::{Page, merge};
 use crate::readings::Readings;
 
 const CONNECTIONS_MAX: usize = 32;
@@ -54,21 +54,33 @@ pub fn export(
     listen: SocketAddr,
     read: impl Fn(&mut Readings) + Send + Sync + 'static,
 ) -> std::io::Result<()> {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let read = move |readings: &mut Readings| {
-        readings.set(Reading::StartTime, since.as_secs_f64());
-        readings.set(Reading::Protocol, dfs_common::wire::PROTOCOL_VERSION.into());
-        read(readings);
-    };
-    let (process, read) = (process.into(), Arc::new(read));
+    let read = Arc::new(read);
     let probe = Arc::clone(&read);
-    let read = move |readings: &mut Readings| read(readings);
     let is_ready = move || {
         let mut readings = Readings::new();
         probe(&mut readings);
         readings.get(Reading::Ready).is_none_or(|ready| ready > 0.0)
     };
-    let pages = Arc::new(Pages::new(registry(Metrics { process, read }), Box::new(is_ready)));
+    let page = Page::new(process, move |readings| read(readings));
+    start(listen, Pages::new(Source::Own(page), Box::new(is_ready)))
+}
+
+/// Exports the metrics of other processes. `collect` returns their [`Page`]s, each with its value
+/// for `label`.
+///
+/// # Errors
+/// If no thread can be started.
+pub fn export_others(
+    listen: SocketAddr,
+    label: &'static str,
+    collect: impl Fn() -> Vec<(String, String)> + Send + Sync + 'static,
+) -> std::io::Result<()> {
+    let source = Source::Others(Box::new(move || merge(label, &collect())));
+    start(listen, Pages::new(source, Box::new(|| true)))
+}
+
+fn start(listen: SocketAddr, pages: Pages) -> std::io::Result<()> {
+    let pages = Arc::new(pages);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     std::thread::Builder::new()
         .name("dfs-metrics".into())
@@ -76,19 +88,25 @@ pub fn export(
     Ok(())
 }
 
+enum Source {
+    Own(Page),
+    /// Only in the classic format.
+    Others(Box<dyn Fn() -> String + Send + Sync>),
+}
+
 /// The last page in each format. A new one is made at most once in [`PAGE_AGE`], because readings
 /// take locks that the process needs for its work.
 struct Pages {
-    registry: Registry,
+    source: Source,
     made: Mutex<[Option<(Instant, Bytes)>; 2]>,
     probe: Box<dyn Fn() -> bool + Send + Sync>,
     probed: Mutex<Option<(Instant, bool)>>,
 }
 
 impl Pages {
-    fn new(registry: Registry, probe: Box<dyn Fn() -> bool + Send + Sync>) -> Self {
+    fn new(source: Source, probe: Box<dyn Fn() -> bool + Send + Sync>) -> Self {
         Self {
-            registry,
+            source,
             made: Mutex::default(),
             probe,
             probed: Mutex::default(),
@@ -108,7 +126,10 @@ impl Pages {
         {
             return Ok(page.clone());
         }
-        let page = Bytes::from(encode(&self.registry, format)?);
+        let page = Bytes::from(match &self.source {
+            Source::Own(page) => page.encode(format)?,
+            Source::Others(collect) => collect(),
+        });
         *last = Some((Instant::now(), page.clone()));
         Ok(page)
     }
@@ -190,7 +211,8 @@ fn answer<B>(request: &Request<B>, pages: &Pages) -> Response<Full<Bytes>> {
         return response;
     }
     let accept = request.headers().get(ACCEPT).and_then(|accept| accept.to_str().ok());
-    let (format, content_type) = if accept.is_some_and(|accept| accept.contains("application/openmetrics-text")) {
+    let is_accepted = accept.is_some_and(|accept| accept.contains("application/openmetrics-text"));
+    let (format, content_type) = if is_accepted && matches!(pages.source, Source::Own(_)) {
         (
             Format::OpenMetrics,
             "application/openmetrics-text; version=1.0.0; charset=utf-8",

@@ -23,6 +23,7 @@ mod failure;
 #[cfg(test)]
 mod monitoring;
 mod operations;
+mod page;
 mod process;
 mod readings;
 
@@ -30,7 +31,8 @@ pub use catalogue::{
     API, ApiOperation, CHAIN, CONSENSUS, ChainRequest, ConsensusStep, Count, DISK, DiskOperation, GATEWAY,
     GatewayOperation, METADATA, MOUNT, MetadataRequest, MountOperation, Process, Reading,
 };
-pub use exporter::export;
+pub use exporter::{export, export_others};
 pub use failure::is_failure;
 pub use operations::{Operation, OperationTimer, Operations};
+pub use page::Page;
 pub use readings::Readings;

@@ -15,6 +15,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use dfs_common::config::Pacing;
+use dfs_common::confined::ConfinedHost;
 use dfs_common::{NodeName, Role, SessionId, UserId};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -141,8 +142,9 @@ impl Share {
 }
 
 /// Hosts may have the same certificate, so each address counts as a peer. A user is one peer on all
-/// machines.
+/// machines, and so are all hosts that are confined to one volume.
 pub(crate) fn peer_key(name: NodeName, address: IpAddr) -> PeerKey {
+    let name = ConfinedHost::of(name).map_or(name, |host| host.tenant().into());
     match UserId::of(name) {
         Some(_) => (name, Ipv4Addr::UNSPECIFIED.into()),
         None => (name, address),

@@ -65,7 +65,7 @@ impl Validator {
     /// The reason why a machine with this certificate is refused.
     pub(crate) fn check(&self, identity: &PeerIdentity) -> Result<(), Rejection> {
         let PeerIdentity { name, issue, .. } = *identity;
-        let least = self.required.borrow().get(&name).copied();
+        let least = self.required.borrow().get(&name.member()).copied();
         match least.filter(|&least| issue < least) {
             Some(least) if !expires(name.role) => Err(Rejection {
                 code: RejectionCode::Replaced,

@@ -193,7 +193,19 @@ const ARROWS: &[(&str, &[&str])] = &[
         ],
     ),
     ("dfs-console", &["dfs-admin", "dfs-api", "dfs-common", "dfs-crypto"]),
-    ("dfs-csi", &["dfs-admin", "dfs-command", "dfs-common"]),
+    (
+        "dfs-csi",
+        &[
+            "dfs-admin",
+            "dfs-client",
+            "dfs-command",
+            "dfs-common",
+            "dfs-crypto",
+            "dfs-daemon",
+            "dfs-fuse",
+            "dfs-metrics",
+        ],
+    ),
     (
         "dfs-cli",
         &[

@@ -68,7 +68,7 @@ pub(crate) fn image() -> Result<PathBuf> {
     let (files, layout) = (target().join("debian/root.tar"), target().join("image"));
     let mut bootstrap = command(
         "mmdebstrap",
-        "--quiet --variant=essential --include=adduser,fuse3,ca-certificates",
+        "--quiet --variant=essential --include=adduser,fuse3,ca-certificates,curl",
     );
     bootstrap.env("PACKAGE", package).args([
         r#"--customize-hook=cp "$PACKAGE" "$1/dfs.deb" && chroot "$1" dpkg --install /dfs.deb && rm "$1/dfs.deb""#,

@@ -250,9 +250,9 @@ pub(crate) fn describe_command(kind: &CommandKind, outcome: &Outcome) -> Vec<Rec
         ..Record::new(Timestamp::default(), Actor::Group, session, action)
     };
     let (action, inode, detail) = match kind {
-        CommandKind::OpenSession { label } | CommandKind::OpenUserSession { label, token: None, .. } => {
-            ("open-session", None, label.clone())
-        }
+        CommandKind::OpenSession { label }
+        | CommandKind::OpenUserSession { label, token: None, .. }
+        | CommandKind::OpenConfinedSession { label, .. } => ("open-session", None, label.clone()),
         CommandKind::OpenUserSession {
             label, token: Some(id), ..
         } => ("open-session", None, format!("{label}, with token {id}")),

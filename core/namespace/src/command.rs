@@ -260,6 +260,13 @@ pub enum CommandKind {
     },
     /// Like `CheckedChange`, as the user whose S3 key or bearer token this is.
     VisitorChange(TokenId, ChangeRequest),
+    /// Like `OpenUserSession`, for a host that is confined to a volume. `secret` becomes the key of
+    /// capabilities if there is none yet.
+    OpenConfinedSession {
+        label: String,
+        user: UserId,
+        secret: [u8; 32],
+    },
 }
 
 /// Keeps the data of a file for a clone. The leader has checked that the source may be read.

@@ -93,6 +93,8 @@ pub struct RestoreReport {
     #[serde(flatten)]
     pub totals: Totals,
     pub written_bytes: u64,
+    /// Of files that have become clones.
+    pub shared_bytes: u64,
     #[serde(flatten)]
     pub problems: Problems,
 }
@@ -103,6 +105,7 @@ impl RestoreReport {
             from,
             totals: tally.done(),
             written_bytes: tally.moved_bytes(),
+            shared_bytes: tally.shared_bytes(),
             problems: Problems::of(tally),
         }
     }

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
-use dfs_backup::{Cluster, SnapshotRestore, Tally, make_snapshots};
+use dfs_backup::{Cluster, FileData, SnapshotRestore, Tally, make_snapshots};
 use dfs_command::{Failure, Outcome};
 use dfs_common::Snapshot;
 use dfs_common::snapshot::MadeBy;
@@ -32,6 +32,10 @@ pub struct SnapshotRestoration {
     /// Make a copy at this new path instead
     #[arg(long, value_name = "PATH")]
     pub to: Option<PathBuf>,
+    /// With --to: make clones of large files instead of copies; into another volume only as an
+    /// administrator
+    #[arg(long, requires = "to")]
+    pub share: bool,
     /// Take no snapshot of the present state
     #[arg(long, conflicts_with = "to")]
     pub no_snapshot: bool,
@@ -43,7 +47,8 @@ pub(crate) async fn restore(admin: &Admin, request: &SnapshotRestoration) -> Out
     let origin = Origin::open(admin, &request.named).await?;
     let work = async {
         match &request.to {
-            Some(to) => origin.copy(admin, to).await,
+            Some(to) if request.share => origin.copy(admin, to, FileData::Shared).await,
+            Some(to) => origin.copy(admin, to, FileData::Copied).await,
             None => origin.in_place(request).await,
         }
     };
@@ -107,7 +112,7 @@ impl Origin {
         Ok(self.restore().in_place().await?)
     }
 
-    async fn copy(&self, admin: &Admin, to: &Path) -> Outcome<()> {
+    async fn copy(&self, admin: &Admin, to: &Path, data: FileData) -> Outcome<()> {
         self.restore().check_path().await?;
         let place = Target::new(admin, to, Place::planned)?;
         if place.cluster_id()? != self.at.cluster.loaded.config.cluster_id()? {
@@ -124,6 +129,6 @@ impl Origin {
             )));
         };
         let parent = target.inodes.last().copied().unwrap_or(target.anchor);
-        Ok(self.restore().copy_to(parent, name).await?)
+        Ok(self.restore().copy_to(parent, name, data).await?)
     }
 }

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use dfs_common::ValidName;
 use dfs_common::wire::namespace::RenameMode;
+use dfs_common::{InodeId, ValidName};
 
 use super::inode::{FileId, Inode};
 use super::plan::AccessChange;
@@ -56,6 +56,11 @@ pub trait Original: Send + Sync {
     }
 
     async fn content(&self) -> Result<Box<dyn Content>>;
+
+    /// The file in the destination's cluster whose data a copy may share.
+    fn shareable(&self) -> Option<InodeId> {
+        None
+    }
 
     /// After [`History::Changed`]: only the pieces that may differ.
     async fn changes(&self) -> Result<Box<dyn Content>> {
@@ -147,6 +152,10 @@ pub trait Names: Send {
 #[async_trait]
 pub trait File: Send + Sync {
     async fn write(&self, run: Run) -> Result<()>;
+    /// Makes this empty file a clone of `source`. `false`: the data has to be written.
+    async fn share(&self, _source: InodeId, _length: u64) -> bool {
+        false
+    }
     async fn punch(&self, offset: u64, length: u64) -> Result<()>;
     /// Also reports the failure of an earlier write.
     async fn set_length(&self, length: u64) -> Result<()>;

@@ -215,7 +215,12 @@ impl Leaf<'_> {
             Some(resumed) => resumed,
             None => (self.afresh(name, || directory.create(name)).await?, 0),
         };
-        if let Err(error) = content::write(&*file, &*content, (first, 0), &mut self.progress).await {
+        let (source, length) = (self.work.original.shareable(), self.wanted.length());
+        if let Some(source) = source.filter(|_| length >= PIECE_BYTES)
+            && file.share(source, length).await
+        {
+            self.pass.tally.note_shared(length);
+        } else if let Err(error) = content::write(&*file, &*content, (first, 0), &mut self.progress).await {
             return Err(self.abandon(name, file, error).await);
         }
         // The next run would write only the differences from the base.

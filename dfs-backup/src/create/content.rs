@@ -125,6 +125,14 @@ impl Contents {
         Ok(bytes)
     }
 
+    /// Turns an error into a problem of this file, unless its whole snapshot has been removed.
+    async fn tolerate<T>(&self, file: &File, outcome: Result<T>) -> Result<Option<T>> {
+        if outcome.is_err() {
+            self.cluster.attributes(file.attributes.inode).await?;
+        }
+        self.tally.tolerate(&file.path, outcome)
+    }
+
     /// Files of one piece at most. The result is `None` for those that cannot be read.
     pub(super) async fn store_small(&self, scope: &Scope, files: Vec<File>) -> Result<Vec<Option<Node>>> {
         let known = |file: &File| {
@@ -150,7 +158,7 @@ impl Contents {
         };
         let (mut reads, mut bundle) = (stream::iter(unknown).map(read).buffered(SMALL_READS), Bundle::default());
         while let Some((at, bytes)) = reads.next().await {
-            match self.tally.tolerate(&files[at].path, bytes)? {
+            match self.tolerate(&files[at], bytes).await? {
                 Some((Some(piece), _)) => stored[at] = Some(Pieces::Inline(vec![piece])),
                 Some((None, bytes)) if is_zero(&bytes) => stored[at] = Some(Pieces::Inline(Vec::new())),
                 Some((None, bytes)) => {
@@ -194,7 +202,7 @@ impl Contents {
     pub(super) async fn store_large(&self, scope: &Scope, file: File) -> Result<Option<Node>> {
         let pieces = match self.known(scope, &file) {
             Some(pieces) => Some(pieces),
-            None => self.tally.tolerate(&file.path, self.store_pieces(scope, &file).await)?,
+            None => self.tolerate(&file, self.store_pieces(scope, &file).await).await?,
         };
         Ok(pieces.map(|pieces| self.complete(file.node, pieces)))
     }

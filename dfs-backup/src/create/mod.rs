@@ -9,6 +9,7 @@ mod content;
 mod journal;
 mod principals;
 mod scope;
+mod volumes;
 mod walk;
 
 use std::collections::BTreeSet;
@@ -30,7 +31,7 @@ use crate::format::Manifest;
 use crate::lock::Lock;
 use crate::packer::{Packer, RunTag};
 use crate::repository::{PackInfo, Repository};
-use crate::snapshots::{Patience, make_snapshots};
+use crate::snapshots::Patience;
 use crate::store::Location;
 use crate::tally::Tally;
 
@@ -113,8 +114,16 @@ impl Backup {
             let manifest = self.store(&mut run, snapshots, &audit_header).await?;
             for old in self.own_snapshots().await? {
                 if !manifest.snapshots.iter().any(|it| it.id == old.id) && !old.is_held(manifest.time) {
-                    let removal = SnapshotChange::Remove(old.id);
-                    self.cluster.admin.change_snapshots(removal).await?;
+                    match self
+                        .cluster
+                        .admin
+                        .change_snapshots(SnapshotChange::Remove(old.id))
+                        .await
+                    {
+                        // It has gone with its volume.
+                        Err(error) if error.code == ErrorCode::NotFound => {}
+                        removed => removed?,
+                    }
                 }
             }
             Ok(BackupOutcome { manifest, has_resumed })
@@ -213,24 +222,14 @@ impl Backup {
         if top.kind != FileKind::Directory {
             return Err(self.no_directory());
         }
-        let (mut volumes, top) = (vec![top.volume], top.inode);
-        if volumes == [VolumeId::DEFAULT] {
-            for volume in self.cluster.admin.volumes().await? {
-                let mut at = if top == InodeId::ROOT { top } else { volume.root };
-                while at != top && at != InodeId::ROOT {
-                    at = self.cluster.parent(at).await?;
-                }
-                volumes.extend((at == top).then_some(volume.id));
-            }
-        }
         let prefix = Self::prefix(self.repository.location(), &self.path_text());
         let new = NewSnapshots {
-            volumes,
+            volumes: vec![top.volume],
             name: format!("{prefix}-{}", hex::encode(&fresh_secret()?[..4])).try_into()?,
             made_by: MadeBy::Backup,
             held_until: None,
         };
-        Ok(make_snapshots(&self.cluster.admin, new, self.patience).await?)
+        volumes::take_snapshots(&self.cluster, (top.inode, new), self.patience).await
     }
 
     async fn store(

@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicBool;
 use dfs_common::{InodeId, Snapshot, VolumeId};
 
 use super::journal::Journal;
+use super::volumes::unless_removed;
 use crate::changes::Changes;
 use crate::cluster::{Cluster, volumes_among, with_settings};
 use crate::error::Result;
@@ -53,11 +54,17 @@ pub(super) async fn find(
             settings: settings.remove(&snapshot.volume),
             has_strays: AtomicBool::new(false),
         };
+        // Without settings, it is removed.
+        if scope.settings.is_none() && snapshot.volume != VolumeId::DEFAULT {
+            continue;
+        }
         let base = last.and_then(|last| last.snapshots.iter().find(|it| it.volume == snapshot.volume));
         if let Some(base) = base.filter(exists) {
-            let changes = scope
-                .changes
-                .insert(Changes::between(cluster, base, Some(snapshot)).await?);
+            let changes = Changes::between(cluster, base, Some(snapshot)).await;
+            let Some(changes) = unless_removed(cluster, snapshot.volume, changes).await? else {
+                continue;
+            };
+            let changes = scope.changes.insert(changes);
             // Only a scan finds the files that the last backup had to skip.
             if last.is_some_and(|last| last.skipped > 0 || !journal.rules_out_strays(&last.id, snapshot.volume)) {
                 changes.include_all();

@@ -12,6 +12,7 @@ use futures_util::future::BoxFuture;
 use super::Backup;
 use super::content::{Contents, File};
 use super::scope::Scope;
+use super::volumes::unless_removed;
 use crate::changes::Changes;
 use crate::cluster::{Cluster, DirectoryReader};
 use crate::crew::{Crew, Job};
@@ -228,7 +229,7 @@ impl Walk {
         found.map(|it| it.snapshot.volume).collect()
     }
 
-    /// The job's result is `None` for a file that cannot be read.
+    /// The job's result is `None` for a file that cannot be read, and for a volume that is removed.
     async fn start(self: &Arc<Self>, parent: &Place, file: File) -> Result<Job<Option<Node>>> {
         let place = Place {
             path: file.path.clone(),
@@ -236,9 +237,12 @@ impl Walk {
         };
         let (this, volume, inode) = (Arc::clone(self), file.attributes.volume, file.attributes.inode);
         let work: BoxFuture<'static, Result<Option<Node>>> = match file.node.body {
-            Body::Directory { .. } if volume != place.scope.snapshot.volume => {
-                Box::pin(async move { this.enter_volume((volume, inode), file.path, file.old).await.map(Some) })
-            }
+            Body::Directory { .. } if volume != place.scope.snapshot.volume => Box::pin(async move {
+                let stored = Arc::clone(&this)
+                    .enter_volume((volume, inode), file.path, file.old)
+                    .await;
+                unless_removed(&this.cluster, volume, stored).await
+            }),
             Body::Directory { .. } => {
                 Box::pin(async move { this.directory(place, file.node, file.old).await.map(Some) })
             }

@@ -407,6 +407,23 @@ impl File for OpenFile {
         Ok(())
     }
 
+    async fn share(&self, source: InodeId, length: u64) -> bool {
+        let client = &self.cluster.client;
+        let mode = OpenMode {
+            read: true,
+            ..OpenMode::default()
+        };
+        let Ok((_, source, _)) = client.open(source, mode).await else {
+            return false;
+        };
+        let shared = client
+            .share_across_volumes(ROOT, (source, self.handle), 0..length)
+            .await;
+        let _ = client.release(source);
+        // A copy is the way on after an error, and meets it again if it matters.
+        shared.is_ok_and(|bytes| bytes == Some(length))
+    }
+
     async fn punch(&self, offset: u64, length: u64) -> Result<()> {
         Ok(self.cluster.client.punch(ROOT, self.handle, (offset, length)).await?)
     }

@@ -6,4 +6,5 @@ mod snapshot;
 
 pub use self::local::{Holes, LocalSource};
 pub(crate) use self::repository::{BaseMatch, StoredNode};
+pub use self::snapshot::FileData;
 pub(crate) use self::snapshot::InSnapshot;

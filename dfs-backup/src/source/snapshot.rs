@@ -18,6 +18,7 @@ use crate::format::Node;
 struct SnapshotSource {
     cluster: Arc<Cluster>,
     snapshot: Snapshot,
+    data: FileData,
     /// Asked for when the first file seems unchanged.
     writes: tokio::sync::OnceCell<Writes>,
 }
@@ -29,12 +30,26 @@ pub(crate) struct InSnapshot {
     node: Node,
 }
 
+/// How a copy of a snapshot's file gets its data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FileData {
+    Copied,
+    /// Large files become clones where the cluster allows that.
+    Shared,
+}
+
 impl InSnapshot {
     /// `None`: it is the directory of another volume.
-    pub(crate) async fn open(cluster: &Arc<Cluster>, snapshot: &Snapshot, inode: InodeId) -> Result<Option<Self>> {
+    pub(crate) async fn open(
+        cluster: &Arc<Cluster>,
+        snapshot: &Snapshot,
+        inode: InodeId,
+        data: FileData,
+    ) -> Result<Option<Self>> {
         let shared = Arc::new(SnapshotSource {
             cluster: Arc::clone(cluster),
             snapshot: snapshot.clone(),
+            data,
             writes: tokio::sync::OnceCell::new(),
         });
         Ok(Self::of(&shared, cluster.describe_one(inode).await?))
@@ -74,6 +89,7 @@ impl Original for InSnapshot {
             cluster,
             snapshot,
             writes,
+            ..
         } = &*self.shared;
         if present.id.inode != self.node.inode.original() {
             return Ok(History::Unrelated);
@@ -97,6 +113,10 @@ impl Original for InSnapshot {
 
     async fn content(&self) -> Result<Box<dyn Content>> {
         Ok(self.with(self.shared.cluster.pieces_to_read(&self.attributes, None).await?))
+    }
+
+    fn shareable(&self) -> Option<InodeId> {
+        (self.shared.data == FileData::Shared).then_some(self.attributes.inode)
     }
 
     async fn changes(&self) -> Result<Box<dyn Content>> {

@@ -31,8 +31,12 @@ pub(super) async fn run(admin: &Admin, arguments: &BackupRestoreArgs) -> Outcome
 
 pub(crate) fn print_restored(it: &RestoreReport) {
     let [size, written] = [it.totals.bytes, it.written_bytes].map(output::bytes);
+    let shared = match it.shared_bytes {
+        0 => String::new(),
+        bytes => format!(", {} shared", output::bytes(bytes)),
+    };
     output::line(&format!(
-        "{}: {} entries, {size}; {written} written",
+        "{}: {} entries, {size}; {written} written{shared}",
         it.from, it.totals.entries
     ));
 }

@@ -20,8 +20,12 @@ impl AdminClient {
     pub async fn servers(&self) -> Vec<(NodeName, SocketAddr)> {
         let table = tokio::time::timeout(DEADLINE, self.table()).await;
         let table = table.ok().and_then(Result::ok).unwrap_or_default();
-        let moved =
-            |&(id, configured): &(MetaId, _)| (NodeName::from(id), table.meta.get(&id).copied().unwrap_or(configured));
+        // The table has the address that a name had when its sender started.
+        let moved = |&(id, configured): &(MetaId, SocketAddr)| {
+            let is_outdated = table.moved.contains_key(&id) || configured.ip().is_unspecified();
+            let listed = table.meta.get(&id).copied().filter(|_| is_outdated);
+            (NodeName::from(id), listed.unwrap_or(configured))
+        };
         let keys = self
             .key_servers
             .iter()

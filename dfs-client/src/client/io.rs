@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::{Client, detached};
 use crate::data::allocate::{Allocation, check_room};
 use crate::data::holes::Seek;
-use crate::data::share::Sharing;
+use crate::data::share::{Sharing, SourceVolume};
 use crate::data::writer::too_big;
 use crate::kernel::Kernel;
 
@@ -222,6 +222,30 @@ impl Client {
         range: Range<u64>,
         sharing: Sharing,
     ) -> Result<Option<u64>> {
+        self.share_from(caller, (source, target), range, (sharing, SourceVolume::Same))
+            .await
+    }
+
+    /// Like [`Client::share`] with [`Sharing::IfLarge`], where `source` may be in another volume.
+    /// The cluster allows that only to administrators, and after the upgrade from aee6836f is
+    /// finalized. It refuses others with `OtherVolume`.
+    pub async fn share_across_volumes(
+        &self,
+        caller: Caller,
+        (source, target): (FileHandleId, FileHandleId),
+        range: Range<u64>,
+    ) -> Result<Option<u64>> {
+        self.share_from(caller, (source, target), range, (Sharing::IfLarge, SourceVolume::Any))
+            .await
+    }
+
+    async fn share_from(
+        &self,
+        caller: Caller,
+        (source, target): (FileHandleId, FileHandleId),
+        range: Range<u64>,
+        (sharing, volume): (Sharing, SourceVolume),
+    ) -> Result<Option<u64>> {
         let (source, target) = (self.handle(source).await?, self.handle(target).await?);
         let mount = Arc::clone(self.mount());
         mount.session.check_writable([target.file.inode])?;
@@ -233,7 +257,7 @@ impl Client {
             let _unpaused = mount.session.unpaused().await;
             let (files, start) = ((&source.file, &target.file), range.start);
             let _used = (mount.using(files.0), mount.using(files.1));
-            let shared = Box::pin(mount.share(caller, files, range, sharing))
+            let shared = Box::pin(mount.share(caller, files, range, (sharing, volume)))
                 .await?
                 .map(|end| end - start);
             Count::SharedBytes.add(shared.unwrap_or(0));

@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
-use dfs_common::{ErrorCode, InodeId, Result, RetryClass};
+use dfs_common::wire::lease::LEASE_MS;
+use dfs_common::{ErrorCode, InodeId, Result, RetryClass, SessionId};
 use futures_util::StreamExt;
 
 use super::Client;
@@ -22,6 +24,19 @@ struct FailedBefore;
 dfs_common::error_code!(FailedBefore => Internal);
 
 impl Client {
+    /// Follows a process that has died with `session`, and whose handles are below `first_handle`.
+    /// Ending that session frees its locks, which would otherwise last for a minute.
+    #[doc(hidden)]
+    pub fn succeed(&self, session: SessionId, first_handle: u64) {
+        let mount = Arc::clone(self.mount());
+        mount.files.lock().next_handle = first_handle;
+        dfs_tasks::spawn(async move {
+            // The kernel may rely on its leases until then.
+            tokio::time::sleep(Duration::from_millis(LEASE_MS)).await;
+            mount.session.end_other(session, mount.deadline()).await;
+        });
+    }
+
     /// Must precede the background tasks: their first report says which files are open, and a
     /// recall may ask for locks.
     pub(crate) fn take_over(mount: &Mount, handover: &Handover) {

@@ -34,8 +34,16 @@ pub enum Sharing {
     Always,
 }
 
+/// Where the source of a clone may be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SourceVolume {
+    Same,
+    Any,
+}
+
 /// Whether the range can be appended to the target, and should be.
-fn is_shareable(source: &FileState, target: &FileState, range: &Range<u64>, sharing: Sharing) -> bool {
+fn is_shareable(source: &FileState, target: &FileState, range: &Range<u64>, how: (Sharing, SourceVolume)) -> bool {
+    let (sharing, volume) = how;
     let (bytes, length) = (range.end.saturating_sub(range.start), source.length());
     let is_worth = sharing == Sharing::Always || bytes >= length.clamp(SHORTEST_BYTES, SHORTEST_PART_BYTES);
     let fits = match target.layers().top() {
@@ -46,7 +54,7 @@ fn is_shareable(source: &FileState, target: &FileState, range: &Range<u64>, shar
     fits && !source.may_be_inline()
         && is_appended
         && bytes > 0
-        && source.volume == target.volume
+        && (source.volume == target.volume || volume == SourceVolume::Any)
         && source.inode != target.inode
 }
 
@@ -57,11 +65,11 @@ impl Mount {
         caller: Caller,
         (source, target): (&'a Arc<FileState>, &'a Arc<FileState>),
         range: Range<u64>,
-        sharing: Sharing,
+        how: (Sharing, SourceVolume),
     ) -> BoxFuture<'a, Result<Option<u64>>> {
         Box::pin(async move {
             let within = || range.start..range.end.min(source.length());
-            if !is_shareable(source, target, &within(), sharing) {
+            if !is_shareable(source, target, &within(), how) {
                 return Ok(None);
             }
             let deadline = self.deadline();

@@ -14,10 +14,22 @@ use std::thread::{self, JoinHandle};
 use anyhow::Context;
 use dfs_command::system::daemon;
 use dfs_command::{Code, Outcome};
-use rustix::process::Signal;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::args::GuardArgs;
+
+/// A process that has not ended after this time waits for its own mount.
+const END_DEADLINE: Timespec = Timespec { tv_sec: 2, tv_nsec: 0 };
+
+/// What happens to the connection of a killed mount.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum IfKilled {
+    Abort,
+    /// A keeper may have it, so it is aborted only if the process cannot end.
+    Leave,
+}
 
 /// The guard of a mount. It is not needed any more when this is dropped.
 pub(crate) struct Guard {
@@ -28,13 +40,14 @@ pub(crate) struct Guard {
 impl Guard {
     /// Starts the guard of a mount that this process serves. `None` if it could not abort the
     /// mount.
-    pub(crate) fn start(mount_point: &Path) -> anyhow::Result<Option<Self>> {
+    pub(crate) fn start(mount_point: &Path, if_killed: IfKilled) -> anyhow::Result<Option<Self>> {
         let is_root = rustix::process::geteuid().is_root();
         if !is_root && !dfs_fuse::Connection::of(mount_point).is_ok_and(|connection| connection.can_abort()) {
             return Ok(None);
         }
         let (mut command, pid) = (daemon::command(&["guard-mount"])?, std::process::id());
         command.arg(mount_point).arg(pid.to_string()).stdout(Stdio::null());
+        command.args((if_killed == IfKilled::Leave).then_some("--kept"));
         let (done, finished) = mpsc::sync_channel::<()>(1);
         // The kernel reports the death of the thread that started the child, so this one lives as
         // long as the mount.
@@ -78,6 +91,16 @@ pub fn run(arguments: &GuardArgs) -> Outcome {
         }
         Ok::<(), std::io::Error>(())
     })?;
-    connection.abort()?;
+    if !(arguments.kept && ends_soon(arguments.process)) {
+        connection.abort()?;
+    }
     Ok(Code::Ok)
+}
+
+fn ends_soon(process: u32) -> bool {
+    let opened = Pid::from_raw(process.cast_signed()).map(|pid| pidfd_open(pid, PidfdFlags::empty()));
+    match opened {
+        Some(Ok(process)) => poll(&mut [PollFd::new(&process, PollFlags::IN)], Some(&END_DEADLINE)) == Ok(1),
+        other => matches!(other, Some(Err(rustix::io::Errno::SRCH))),
+    }
 }

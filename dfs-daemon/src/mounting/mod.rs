@@ -4,9 +4,14 @@
 pub(crate) mod client;
 pub mod guard;
 pub mod helper;
+pub mod keeper;
 pub mod options;
+pub mod parcel;
+pub mod rendezvous;
 pub mod replacing;
 pub(crate) mod serving;
+mod start;
+mod succession;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -20,8 +25,9 @@ use dfs_common::UserId;
 use dfs_fuse::{Checks, MountError, check_mount_point, resolve_mount_point, unmount};
 
 use self::client::{label, mount_client};
+use self::rendezvous::Rendezvous;
+use self::start::Start;
 use crate::args::{LogArgs, MountArgs, TraceArgs, UmountArgs};
-use crate::mounting::replacing::Start;
 use crate::server::metrics;
 
 pub use self::helper::helper_arguments;
@@ -35,12 +41,16 @@ pub fn mount(arguments: &MountArgs, logs: &LogArgs, tracing: &TraceArgs) -> Outc
     if settings.is_remount {
         return remount(settings, arguments);
     }
-    let loaded = config::find(&arguments.cluster)?;
-    let start = Start::find()?;
+    let mut loaded = config::find(&arguments.cluster)?;
+    if let Some(credentials) = &arguments.managed.credentials {
+        loaded.config.credentials.clone_from(credentials);
+    }
+    let (start, rendezvous) = begin(arguments)?;
     settings.kernel.mount_point = match &start {
         Start::New => check_mount_point(&arguments.mount_point)?,
-        Start::Rehearsal => std::path::absolute(&arguments.mount_point)?,
         Start::Resumed(handover, _) => handover.mount_point.clone(),
+        // Nothing may touch a mount that this process has to serve.
+        Start::Rehearsal | Start::Successor | Start::Recovered(..) => std::path::absolute(&arguments.mount_point)?,
     };
     if let Some(cache) = &settings.near.cache
         && cache.starts_with(&settings.kernel.mount_point)
@@ -71,7 +81,7 @@ pub fn mount(arguments: &MountArgs, logs: &LogArgs, tracing: &TraceArgs) -> Outc
     }
     if arguments.foreground {
         metrics::begin_tracing(tracing, "mount", &label(options));
-        return serving::serve((&loaded, &settings, token.as_deref()), arguments, start);
+        return serving::serve((&loaded, &settings, token.as_deref()), arguments, (start, rendezvous));
     }
     let mut command = foreground_command(&loaded.path, &options.mount_point)?;
     if !arguments.options.is_empty() {
@@ -104,6 +114,17 @@ pub fn mount(arguments: &MountArgs, logs: &LogArgs, tracing: &TraceArgs) -> Outc
     let mut child = log.spawn(&mut command, "the mount's process")?;
     daemon::wait_ready(&mut child, &log)?;
     Ok(Code::Ok)
+}
+
+fn begin(arguments: &MountArgs) -> Outcome<(Start, Option<Rendezvous>)> {
+    let Some(directory) = &arguments.managed.rendezvous else {
+        return Ok((replacing::start()?.unwrap_or(Start::New), None));
+    };
+    let rendezvous = Rendezvous::open(directory)?;
+    Ok((
+        succession::arrive(&rendezvous, &arguments.mount_point)?,
+        Some(rendezvous),
+    ))
 }
 
 /// Changes what the kernel enforces. mount(8) repeats all other options, and those stay as they

@@ -37,6 +37,7 @@ impl Default for Settings {
     fn default() -> Self {
         let kernel = MountOptions {
             mount_point: PathBuf::new(),
+            root: None,
             source: String::new(),
             read_only: false,
             allow_other: false,
@@ -77,7 +78,15 @@ fn split(list: &str) -> impl Iterator<Item = &str> {
 
 impl Settings {
     pub fn of(arguments: &MountArgs) -> Outcome<Self> {
-        let all: Vec<_> = arguments.options.iter().flat_map(|list| split(list)).collect();
+        let mut settings = Self::parse(&arguments.options)?;
+        settings.token = arguments.token.clone().or(settings.token);
+        settings.metrics = arguments.metrics.or(settings.metrics);
+        Ok(settings)
+    }
+
+    /// From the values of `-o`.
+    pub fn parse(options: &[String]) -> Outcome<Self> {
+        let all: Vec<_> = options.iter().flat_map(|list| split(list)).collect();
         let mut settings = Self::default();
         for option in &all {
             if !settings.apply(option)? && !all.contains(&SLOPPY) {
@@ -89,8 +98,6 @@ impl Settings {
         if settings.near.cache_size.is_some() && settings.near.cache.is_none() {
             return Err(Failure::usage("mount option cache_size needs cache=DIR"));
         }
-        settings.token = arguments.token.clone().or(settings.token);
-        settings.metrics = arguments.metrics.or(settings.metrics);
         Ok(settings)
     }
 

@@ -23,7 +23,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::time::timeout;
 
-use super::guard::Guard;
+use super::guard::{Guard, IfKilled};
+use super::start::Start;
 
 /// Tells a `dfs mount` that it takes over, or that it must only show that it could.
 const VARIABLE: &str = "DFS_HANDOVER";
@@ -37,19 +38,12 @@ const REHEARSAL_DEADLINE: Duration = Duration::from_secs(20);
 const REQUEST_DEADLINE: Duration = Duration::from_secs(2);
 const TEXT_MAX_BYTES: u64 = 4096;
 
-pub(crate) enum Start {
-    New,
-    Rehearsal,
-    Resumed(Box<Handover>, OwnedFd),
-}
-
-impl Start {
-    pub(crate) fn find() -> anyhow::Result<Self> {
-        match std::env::var(VARIABLE).as_deref() {
-            Ok(REHEARSE) => Ok(Self::Rehearsal),
-            Ok(RESUME) => receive().context("the earlier program's state cannot be read"),
-            _ => Ok(Self::New),
-        }
+/// `None`: this process replaces no program.
+pub(crate) fn start() -> anyhow::Result<Option<Start>> {
+    match std::env::var(VARIABLE).as_deref() {
+        Ok(REHEARSE) => Ok(Some(Start::Rehearsal)),
+        Ok(RESUME) => Ok(Some(receive().context("the earlier program's state cannot be read")?)),
+        _ => Ok(None),
     }
 }
 
@@ -134,7 +128,7 @@ async fn replace(
         // It would take the end of this program's threads for the end of the mount.
         *guard = None;
         let error = command(&program, RESUME).stdin(input).exec();
-        *guard = Guard::start(mounted.mount_point()).unwrap_or_default();
+        *guard = Guard::start(mounted.mount_point(), IfKilled::Abort).unwrap_or_default();
         close_input().err().unwrap_or(error)
     };
     bail!(mounted.hand_over(&mut execute).await)

@@ -1,21 +1,32 @@
 //! The process that serves a mount.
 
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
 use dfs_client::Client;
+use dfs_client::disk_cache::DiskCache;
 use dfs_command::system::{daemon, process, runtime};
 use dfs_command::{ClusterFile, Code, Failure, Outcome, moves};
-use dfs_common::{ErrorCode, Role};
-use dfs_fuse::{Checks, Handover, IfInUse, unmount};
+use dfs_common::{ErrorCode, InodeId, Role, ValidName};
+use dfs_fuse::{Checks, Earlier, Handover, IfInUse, MountOptions, Mounted, unmount};
+use dfs_metrics::Page;
 use tokio_util::sync::CancellationToken;
 
 use super::client::{label, mount_client, open_cache};
-use super::guard::Guard;
+use super::guard::{Guard, IfKilled};
 use super::options::Settings;
-use super::replacing::{self, Start};
-use crate::args::MountArgs;
+use super::rendezvous::Rendezvous;
+use super::replacing;
+use super::start::Start;
+use super::succession::{self, Server};
+use crate::args::{MountArgs, NearArgs};
 use crate::server::{lateness, metrics, swap};
+
+/// For the last descriptors of a process that has ended.
+const CACHE_PAUSE: Duration = Duration::from_millis(50);
 
 /// Between two attempts to reach a cluster that does not answer yet.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -83,23 +94,87 @@ async fn resume(
     }
 }
 
-/// Mounts and serves in this process, until the mount is unmounted or a signal stops the process.
+/// Shows on a session of its own that this process could serve the mount.
+async fn rehearse(loaded: &ClusterFile, settings: &Settings, token: Option<&str>) -> Outcome<()> {
+    Ok(connect(loaded, settings, token).await?.rehearse().await?)
+}
+
+/// An earlier process may still be closing the cache, and a mount that is in use matters more.
+fn open_cache_after(start: &Start, near: &NearArgs) -> Outcome<Option<Arc<DiskCache>>> {
+    if matches!(start, Start::New) {
+        return open_cache(near);
+    }
+    let opened = open_cache(near).or_else(|_| {
+        std::thread::sleep(CACHE_PAUSE);
+        open_cache(near)
+    });
+    let warn = |failure: &Failure| tracing::warn!("the mount goes on without its cache: {}", failure.line());
+    Ok(opened.inspect_err(warn).unwrap_or_default())
+}
+
+async fn find_directory(client: &Client, path: &Path) -> Outcome<InodeId> {
+    let mut inode = client.root();
+    for name in path.strip_prefix("/").unwrap_or(path) {
+        let found = client.lookup(inode, &ValidName::new(name.as_bytes())?).await;
+        inode = found.map_err(|error| error.context(path.display()))?.inode;
+    }
+    Ok(inode)
+}
+
+/// Begins to answer the kernel.
+async fn attach(client: &Client, mut options: MountOptions, arguments: &MountArgs, start: Start) -> Outcome<Mounted> {
+    if client.mapped_host().is_some() {
+        options.checks = Checks::Both;
+        options.allow_other |= rustix::process::geteuid().is_root();
+    }
+    let runtime = tokio::runtime::Handle::current();
+    Ok(match start {
+        Start::Resumed(handover, device) => {
+            client.reopen_files(&handover.client).await;
+            dfs_fuse::resume(client, &runtime, &options, (Earlier::Handover(&handover), &device))?
+        }
+        Start::Recovered(recovery, device) => {
+            tracing::warn!(
+                "the mount's last process has died; files that were open give errors until they are reopened"
+            );
+            dfs_fuse::resume(client, &runtime, &options, (Earlier::Recovery(&recovery), &device))?
+        }
+        Start::New | Start::Rehearsal | Start::Successor => {
+            if let Some(path) = &arguments.managed.subdirectory {
+                options.root = Some(find_directory(client, path).await?);
+            }
+            let mounted = dfs_fuse::mount(client, &runtime, &options)?;
+            // Not earlier: an automounter lets only its own process group at the mount point.
+            if arguments.own_session {
+                process::leave_session();
+            }
+            mounted
+        }
+    })
+}
+
+/// Mounts and serves in this process, until the mount is unmounted, a signal stops the process, or
+/// another process takes the mount over.
 pub(crate) fn serve(
     (loaded, settings, token): (&ClusterFile, &Settings, Option<&str>),
     arguments: &MountArgs,
-    start: Start,
+    (mut start, mut rendezvous): (Start, Option<Rendezvous>),
 ) -> Outcome {
     if matches!(start, Start::Rehearsal) {
-        runtime::block_on(async { Ok(connect(loaded, settings, token).await?.rehearse().await?) })?;
+        runtime::block_on(rehearse(loaded, settings, token))?;
         replacing::say_able();
         return Ok(Code::Ok);
     }
     // Do not restart after a panic: the programs that use the mount would not survive that. See
     // `dfs_tasks`.
     dfs_tasks::watch(|_| {});
-    let protection = swap::protect();
-    let cache = open_cache(&settings.near)?;
-    let runtime = runtime::runtime()?;
+    let (protection, runtime) = (swap::protect(), runtime::runtime()?);
+    let certificate = loaded.credentials()?.name();
+    if let (Start::Successor, Some(rendezvous)) = (&start, &mut rendezvous) {
+        runtime.block_on(rehearse(loaded, settings, token))?;
+        start = succession::take_over(rendezvous, certificate)?;
+    }
+    let cache = open_cache_after(&start, &settings.near)?;
     runtime.block_on(async {
         lateness::watch();
         let descriptors = runtime::raise_descriptors();
@@ -116,51 +191,51 @@ pub(crate) fn serve(
             client.use_cache(cache);
         }
         client.set_domains(settings.near.rack.clone(), settings.near.site.clone());
-        let mut options = settings.kernel.clone();
-        if client.mapped_host().is_some() {
-            options.checks = Checks::Both;
-            options.allow_other |= rustix::process::geteuid().is_root();
-        }
-        let is_new = matches!(start, Start::New);
-        let mounted = match start {
-            Start::Resumed(handover, device) => {
-                client.reopen_files(&handover.client).await;
-                dfs_fuse::resume(&client, runtime.handle(), &options, (&handover, &device))?
-            }
-            _ => dfs_fuse::mount(&client, runtime.handle(), &options)?,
-        };
-        // Not earlier: an automounter lets only its own process group at the mount point.
-        if arguments.own_session && is_new {
-            process::leave_session();
-        }
-        let mut guard = Guard::start(&options.mount_point).inspect_err(|_| {
-            let _ = unmount(&options.mount_point, IfInUse::Detach);
+        let mounted = attach(&client, settings.kernel.clone(), arguments, start).await?;
+        let mount_point = mounted.mount_point().to_owned();
+        let if_killed = rendezvous.as_ref().map_or(IfKilled::Abort, |_| IfKilled::Leave);
+        let mut guard = Guard::start(&mount_point, if_killed).inspect_err(|_| {
+            let _ = unmount(&mount_point, IfInUse::Detach);
         })?;
+        let listener = rendezvous.as_ref().map(succession::listen).transpose()?;
         runtime::log_descriptors(descriptors);
         protection.log();
-        tracing::info!(mount_point = %options.mount_point.display(), "mounted");
+        tracing::info!(mount_point = %mount_point.display(), "mounted");
         metrics::export(Role::Client, settings.metrics, client.readings());
-        moves::begin(loaded, loaded.credentials()?.name(), CancellationToken::new());
-        crate::mount_work::begin(client.clone(), label(&options), &shutdown);
+        moves::begin(loaded, certificate, CancellationToken::new());
+        crate::mount_work::begin(client.clone(), label(&settings.kernel), &shutdown);
         daemon::say_ready();
+        let successors = async {
+            let Some((rendezvous, listener)) = rendezvous.as_ref().zip(listener) else {
+                return replacing::serve(&mounted, &mut guard).await;
+            };
+            let server = Server {
+                rendezvous,
+                mounted: &mounted,
+                certificate,
+                metrics: Page::new(Role::Client, metrics::with_panics(client.readings())),
+            };
+            server.run(listener, &mut guard).await;
+        };
         tokio::select! {
             result = mounted.ended() => result?,
-            () = replacing::serve(&mounted, &mut guard) => {}
-            () = shutdown.cancelled() => {
+            _ = shutdown.run_until_cancelled(successors) => {
                 // Programs that still use the mount get errors. Others can no longer enter it.
-                let mount_point = options.mount_point.clone();
                 let unmounted = dfs_tasks::spawn_blocking(move || unmount(&mount_point, IfInUse::Detach)).await;
-                tracing::info!(?unmounted, "unmounted because of a signal");
+                tracing::info!(?unmounted, "unmounted because it was asked to stop");
             }
         }
         shutdown.cancel();
         drop(guard);
-        let closed = tokio::time::timeout(CLOSE_DEADLINE, client.close()).await;
-        match closed {
-            Ok(Ok(())) => tracing::info!("unmounted, everything is written"),
-            Ok(Err(error)) => return Err(error.context("unmounted, but not everything could be written").into()),
-            Err(_) => return Err(Failure::new("unmounted, but not everything could be written in time")),
-        }
-        Ok(Code::Ok)
+        close(&client).await
     })
+}
+
+async fn close(client: &Client) -> Outcome {
+    match tokio::time::timeout(CLOSE_DEADLINE, client.close()).await {
+        Ok(Ok(())) => tracing::info!("unmounted, everything is written"),
+        Ok(Err(error)) => return Err(error.context("unmounted, but not everything could be written").into()),
+        Err(_) => return Err(Failure::new("unmounted, but not everything could be written in time")),
+    }
+    Ok(Code::Ok)
 }

@@ -30,12 +30,15 @@ pub(crate) fn export(
     read: impl Fn(&mut Readings) + Send + Sync + 'static,
 ) {
     let Some(address) = address else { return };
-    let exported = dfs_metrics::export(process, address, move |readings| {
+    if let Err(error) = dfs_metrics::export(process, address, with_panics(read)) {
+        tracing::warn!(%error, "metrics are not exported");
+    }
+}
+
+pub(crate) fn with_panics(read: impl Fn(&mut Readings) + Send + Sync) -> impl Fn(&mut Readings) + Send + Sync {
+    move |readings| {
         let panics = dfs_tasks::recent().map_or(0, |panics| panics.count);
         readings.set(Reading::RecentPanics, f64::from(panics));
         read(readings);
-    });
-    if let Err(error) = exported {
-        tracing::warn!(%error, "metrics are not exported");
     }
 }

@@ -9,6 +9,7 @@ use dfs_common::{FileHandleId, InodeId, ValidName};
 use fuser::{Errno, FileHandle, Generation, ReplyAttr, ReplyCreate, ReplyEntry};
 use parking_lot::Mutex;
 
+use crate::callers::UNSEEN;
 use crate::convert;
 use crate::directory::Directories;
 use crate::ids::Ids;
@@ -93,7 +94,12 @@ impl Answers {
         let (parent, name) = place;
         self.kernel.note_lookup_by(thread);
         let has_moved = |inode| self.names.lock().has_moved(Instant::now(), thread, place, inode);
+        let is_renamed = |file: &Attributes| {
+            let has_one_name = file.kind == FileKind::Regular && file.nlink == 1;
+            has_one_name && self.names.lock().show_if_renamed(Instant::now(), place, file.inode)
+        };
         match found {
+            Ok(attributes) if thread == UNSEEN && is_renamed(&attributes) => reply.error(Errno::ESTALE),
             Ok(attributes) if has_moved(attributes.inode) && moved::is_renaming(thread) => {
                 let verdict = self.names.lock().moved(thread, place);
                 match verdict {

@@ -9,6 +9,7 @@ use dfs_metrics::{Count, MOUNT, MountOperation};
 use fuser::{AccessFlags, ReplyAttr, ReplyEmpty, ReplyStatfs, Request};
 
 use super::{Handlers, StatOrigin};
+use crate::callers;
 use crate::convert::{self, attr_with_room};
 use crate::open_files::OpenFile;
 use crate::operation::Operation;
@@ -28,7 +29,7 @@ impl Handlers {
             .kernel
             .files
             .get(inode)
-            .map(|file| file.ask(request.pid(), None));
+            .map(|file| file.ask(callers::thread(request), None));
         let mut note_length = move |attributes: &Attributes| {
             if let Some(question) = &mut question {
                 question.length_bytes = Some(attributes.length_bytes);
@@ -37,7 +38,7 @@ impl Handlers {
                 }
             }
         };
-        let recent = self.requests.recent().take(request.pid(), Some(inode));
+        let recent = self.requests.recent().take(callers::thread(request), Some(inode));
         let known = client.known_attributes(inode).or(recent);
         // The kernel does not need to know how much space a file uses when it checks its pages.
         let needs_room = move |known: &Attributes| asker == StatOrigin::Program && convert::is_sparse(known);

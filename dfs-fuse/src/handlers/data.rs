@@ -11,6 +11,7 @@ use fuser::{
 };
 
 use super::Handlers;
+use crate::callers;
 use crate::operation::Operation;
 use crate::privileges::remove_capability;
 use crate::requests::{Subject, answer_empty};
@@ -34,7 +35,12 @@ impl Handlers {
         let times = self.times;
         let kernel = Arc::clone(&self.answers.kernel);
         let file = kernel.files.get(inode).filter(|_| !transfer.bypasses_pages);
-        let mut question = file.map(|file| file.ask(request.pid(), Some(offset..offset.saturating_add(size.into()))));
+        let mut question = file.map(|file| {
+            file.ask(
+                callers::thread(request),
+                Some(offset..offset.saturating_add(size.into())),
+            )
+        });
         let work = async move {
             if !transfer.has(libc::O_NOATIME) {
                 times.note_read(&client, inode).await;

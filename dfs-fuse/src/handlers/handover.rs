@@ -4,8 +4,10 @@ use std::fs::File;
 use std::sync::{Arc, Weak};
 
 use super::Handlers;
+use crate::callers::{self, UNSEEN};
 use crate::handover::{HandlersState, Handover};
-use crate::resumed;
+use crate::recovery::{self, Recovery};
+use crate::{notifications, resumed};
 
 impl Handlers {
     /// Whether the only requests in progress are calls for locks that have been suspended.
@@ -46,9 +48,25 @@ impl Handlers {
         }
     }
 
+    /// Like [`Self::restore`], after a process that has left nothing.
+    pub(crate) fn recover(&self, recovery: &Recovery) {
+        let first = recovery::first_handle();
+        self.answers.directories.restore(&self.client, first, &[]);
+        self.requests.within(|| self.client.succeed(recovery.session, first));
+    }
+
     /// Takes up the calls that wait for locks, and the kernel's pages.
     pub(crate) fn go_on(&self, handover: &Handover, device: &Arc<File>) {
-        for &call in &handover.handlers.lock_calls {
+        let mut calls = handover.handlers.lock_calls.clone();
+        for call in &mut calls {
+            (call.thread, call.owner.2) = (callers::checked(call.thread), callers::checked(call.owner.2));
+        }
+        // Only FUSE_INTERRUPT tells of an unseen caller's signals, and fuser passes that on only for
+        // the requests that it has read.
+        if calls.iter().any(|call| call.thread == UNSEEN) && notifications::resend(device) {
+            calls.clear();
+        }
+        for call in calls {
             let device = Arc::downgrade(device);
             self.serve_lock(call, move |outcome| {
                 if let Some(device) = Weak::upgrade(&device) {

@@ -24,6 +24,7 @@ use fuser::{ReplyEmpty, ReplyEntry, Request};
 use tokio::runtime::Handle;
 
 use crate::access_times::AccessTimes;
+use crate::callers;
 use crate::capabilities::AccessLists;
 use crate::convert;
 use crate::ids::Ids;
@@ -70,7 +71,7 @@ impl Handlers {
     fn requester(&self, request: &Request) -> Requester {
         Requester {
             local: convert::caller(request),
-            thread: request.pid(),
+            thread: callers::thread(request),
             lists: self.lists,
         }
     }

@@ -1,9 +1,11 @@
 //! Extended attributes.
 
 use dfs_common::InodeId;
+use dfs_common::wire::namespace::{Attributes, FileKind};
 use fuser::{Errno, ReplyEmpty, ReplyXattr, Request, XattrFlags};
 
 use super::Handlers;
+use crate::callers::UNSEEN;
 use crate::capabilities::AccessLists;
 use crate::operation::Operation;
 use crate::requests::Subject;
@@ -34,8 +36,10 @@ impl Handlers {
             let mode = convert::xattr_mode(flags)?;
             if convert::is_acl(&name) && caller.uid != 0 {
                 // If the caller is not in the file's group, the file loses its set-group-ID bit.
-                let gid = client.attributes(inode).await?.gid;
-                if groups::contains(subject.thread(), ids.local_gid(gid)) {
+                // A directory's bit is no privilege, so it stays if the caller's groups are unknown.
+                let Attributes { gid, kind, .. } = client.attributes(inode).await?;
+                let is_presumed = subject.thread() == UNSEEN && kind == FileKind::Directory;
+                if is_presumed || groups::contains(subject.thread(), ids.local_gid(gid)) {
                     caller.gid = gid;
                 }
             }

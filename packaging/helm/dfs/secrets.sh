@@ -28,8 +28,6 @@ create_cluster() {
         servers+=(--keys "$n=$release-keys-$n.$release-keys.$namespace.svc:7300")
     done
     quietly dfs init "$directory" --no-lookup "${servers[@]}"
-    # Each new pod of a client starts from the certificate in the Secret, which nothing renews.
-    quietly dfs credentials renew "$directory" client-1 admin-1 --for 3650d
     echo "$directory has the keys of a new cluster. Keep it safe: it gives access to everything." >&2
 }
 
@@ -65,6 +63,8 @@ if [ -n "$storage_nodes" ]; then
     for n in $(seq "$storage_nodes"); do
         [ -e "$directory/nodes/storage-$n" ] || quietly dfs node add "$directory" "$n=127.0.0.1:7200"
     done
+    # Those in the Secrets have been renewed since the last run, and these may have expired.
+    quietly dfs credentials renew "$directory" client-1 admin-1
 fi
 for file in cluster.toml credentials/{ca,cert,key}.pem; do
     [ -r "$directory/$file" ] || fail "cannot read $directory/$file"

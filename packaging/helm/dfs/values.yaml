@@ -98,7 +98,7 @@ csi:
   # The directory of the cluster that contains the volumes.
   root: /kubernetes
   kubeletDirectory: /var/lib/kubelet
-  # Each node has the cluster mounted on the directory `mount` in this one.
+  # On each node, the mounter keeps the volumes' mounts and credentials here.
   hostDirectory: /var/lib/dfs-csi
   # File: the kubelet gives a volume's files to the pod's fsGroup. None: it leaves them as they are.
   fsGroupPolicy: File
@@ -117,6 +117,8 @@ csi:
 
   # The mounter runs on the same nodes, with the same priority.
   node:
+    # How many volumes the scheduler may put on one node; 0 for any number.
+    maxVolumes: 0
     resources:
       requests: {cpu: 10m, memory: 32Mi}
     priorityClassName: system-node-critical
@@ -126,14 +128,14 @@ csi:
     podAnnotations: {}
 
   mounter:
-    # Switch it off if the nodes mount through fstab.
+    # Switch it off if the nodes mount the cluster through fstab, on `mount` in hostDirectory.
     enabled: true
     hostSecret: ""
-    # More options for `dfs mount -o`, such as cache=/var/lib/dfs-csi/cache.
+    # Options for each volume's `dfs mount -o`, such as cache=/var/lib/dfs-csi/cache.
     options: []
     # A port of the node; 0 exports no metrics.
     metricsPort: 7400
-    # Set no memory limit: a mount that is killed breaks every volume on its node.
+    # Set no memory limit: pods lose their open files when a mount is killed.
     resources:
       requests: {cpu: 100m, memory: 512Mi}
     podAnnotations: {}
@@ -153,7 +155,7 @@ csi:
     name: dfs
     default: false
     reclaimPolicy: Delete
-    # inodes, profile, read, write and owner.
+    # inodes, profile, read, write, owner and sourceData.
     parameters: {}
     mountOptions: []
 
@@ -192,6 +194,17 @@ gateway:
   antiAffinity: preferred
   resources:
     requests: {cpu: 250m, memory: 1Gi}
+  priorityClassName: ""
+  nodeSelector: {}
+  tolerations: []
+  podAnnotations: {}
+
+# A CronJob that renews the certificates in the clients' Secrets, which last 180 days.
+renewal:
+  enabled: true
+  schedule: "17 3 * * 2"
+  resources:
+    requests: {cpu: 10m, memory: 32Mi}
   priorityClassName: ""
   nodeSelector: {}
   tolerations: []

@@ -9,6 +9,21 @@ fn the_csi_driver_makes_volumes_that_outlive_it() {
     crate::observe::script(&DevCluster::up(), "../kubernetes/driver");
 }
 
+#[test]
+fn each_volume_of_a_pod_has_a_mount_that_outlives_the_mounter() {
+    crate::observe::script(&DevCluster::up(), "../kubernetes/mounter");
+}
+
+#[test]
+fn a_deleted_claim_leaves_nothing_behind() {
+    crate::observe::script(&DevCluster::up(), "../kubernetes/leftovers");
+}
+
+#[test]
+fn locks_work_on_a_mount_that_cannot_see_its_callers() {
+    crate::observe::script(&DevCluster::up(), "../kubernetes/unseen");
+}
+
 /// An NFS server opens a directory again for each part of a listing.
 #[test]
 fn a_listing_goes_on_through_another_descriptor() {

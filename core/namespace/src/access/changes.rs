@@ -26,6 +26,7 @@ impl<V: View> Checker<'_, V> {
 
     /// Checks a change of inodes that the user can reach.
     pub(super) fn check_reachable(&self, op: &NamespaceOp) -> OpResult<()> {
+        let is_host = self.actor.is_confined_host();
         match op {
             // Without `exclusive`, it may only open what exists.
             NamespaceOp::Create {
@@ -39,11 +40,11 @@ impl<V: View> Checker<'_, V> {
             NamespaceOp::Mknod {
                 kind: FileKind::BlockDevice | FileKind::CharDevice,
                 ..
-            } => Err(self.not_permitted(Rule::Devices)),
+            } if !is_host => Err(self.not_permitted(Rule::Devices)),
             NamespaceOp::Create { mode, .. }
             | NamespaceOp::CreateUnnamed { mode, .. }
             | NamespaceOp::Mknod { mode, .. }
-                if mode.mode & SET_ID != 0 =>
+                if mode.mode & SET_ID != 0 && !is_host =>
             {
                 Err(self.not_permitted(Rule::SetId))
             }
@@ -143,6 +144,9 @@ impl<V: View> Checker<'_, V> {
             NamespaceOp::SetPolicy { inode, .. } => self.need_owner("set the policy of", *inode, WRITE),
             NamespaceOp::SetAccess { inode, access } => {
                 if let SetAccess::Inherit(from) | SetAccess::Adopt { from, .. } = access {
+                    if self.actor.is_confined_host() {
+                        self.reach(*from)?;
+                    }
                     self.need("search", *from, Some(|it| it.execute), Permissions::READ)?;
                 }
                 let row = self.view.inode(*inode)?;
@@ -322,7 +326,7 @@ impl<V: View> Checker<'_, V> {
     }
 
     fn may_set_mode(&self, row: &InodeRow, mode: Option<u32>) -> OpResult<()> {
-        match mode {
+        match mode.filter(|_| !self.actor.is_confined_host()) {
             Some(mode) if !row.is_directory() && mode & SET_ID & !row.mode != 0 => Err(self.not_permitted(Rule::SetId)),
             _ => Ok(()),
         }

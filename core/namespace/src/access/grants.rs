@@ -44,7 +44,7 @@ impl<V: View> Checker<'_, V> {
 
     /// For a step of a transaction, whose path a grant may have opened.
     pub(super) fn reach_again(&self, directory: InodeId) -> OpResult<()> {
-        if self.has_grants()? {
+        if self.has_grants()? || self.actor.is_confined_host() {
             self.reach(directory)
         } else {
             Ok(())
@@ -354,7 +354,11 @@ impl<V: View> Checker<'_, V> {
 
     /// Checks a change of an attribute outside `user.*`. An empty value stands for its removal.
     pub(super) fn may_set_trusted(&self, inode: InodeId, name: &[u8], value: &[u8]) -> OpResult<()> {
-        if ![GRANTS_ATTRIBUTE, LIFECYCLE_ATTRIBUTE].contains(&name) || !self.has_grants()? {
+        let is_of_buckets = [GRANTS_ATTRIBUTE, LIFECYCLE_ATTRIBUTE].contains(&name);
+        if !is_of_buckets && self.actor.is_confined_host() {
+            return Ok(());
+        }
+        if !is_of_buckets || !self.has_grants()? {
             return Err(self.not_permitted(Rule::Attributes));
         }
         if name == LIFECYCLE_ATTRIBUTE {

@@ -5,6 +5,9 @@
 //! same transaction as the answer or the change. Two rules must both allow it: the permission bits
 //! and lists of POSIX, and the access list that governs the inode.
 //!
+//! A host that is confined to a volume is checked here too. Its only rule is that every inode must
+//! be in that volume.
+//!
 //! `changes` and `reads` have the tables of what each operation needs. What they refuse, `grants`
 //! may still allow.
 
@@ -24,7 +27,7 @@ use std::fmt;
 use dfs_common::access::{DataPlace, Reason};
 use dfs_common::actor::{Actor, Scope};
 use dfs_common::wire::namespace::{AccessExplained, Attributes, NamespaceRead};
-use dfs_common::{ErrorCode, InodeId, Permissions, Rights, SessionId, User};
+use dfs_common::{ErrorCode, InodeId, Permissions, Rights, SessionId, User, VolumeId};
 
 use self::standing::Standing;
 use self::view::View;
@@ -176,6 +179,7 @@ impl<'a, V: View> Checker<'a, V> {
         // Storage nodes cannot take a program's privileges away when a user writes, so only hosts,
         // whose kernels do that, may write to such a program.
         let is_privileged = matches!(row.body, Body::Regular { .. })
+            && !self.actor.is_confined_host()
             && (row.mode & SET_ID != 0 || self.xattr(inode, row, CAPABILITY)?.is_some());
         Ok(Rights {
             read: posix.read && granted.contains(Permissions::READ),
@@ -187,6 +191,9 @@ impl<'a, V: View> Checker<'a, V> {
 
     /// What both the access list and the session's token grant.
     fn granted(&self, row: &InodeRow) -> OpResult<(Permissions, Reason)> {
+        if self.actor.is_confined_host() {
+            return Ok((Permissions::ALL, Reason::NoList));
+        }
         let (granted, reason) = self.view.granted(row, self.user)?;
         let limit = self.scope.map_or(Permissions::ALL, |scope| scope.permissions);
         Ok((granted.intersection(limit), reason))
@@ -256,8 +263,21 @@ impl<'a, V: View> Checker<'a, V> {
         Ok(false)
     }
 
+    /// Checks that the inode is in the volume with this directory.
+    fn stay_in_volume(&self, root: InodeId, inode: InodeId) -> OpResult<()> {
+        let volume_of = |inode| self.view.inspect(inode, |row| row.volume);
+        match volume_of(inode)? {
+            None => Err(crate::refusal::Refusal::Gone(inode).into()),
+            found if found == volume_of(root)? && found != Some(VolumeId::DEFAULT) => Ok(()),
+            Some(_) => Err(self.denied("reach", inode, Lack::OutsideVolume)),
+        }
+    }
+
     /// Checks that the user can reach the inode by a path.
     fn reach(&self, inode: InodeId) -> OpResult<()> {
+        if let Some(scope) = self.scope.filter(|_| self.actor.is_confined_host()) {
+            return self.stay_in_volume(scope.directory, inode);
+        }
         if self.user.is_anonymous() {
             return Err(self.denied("reach", inode, Lack::NotPublic));
         }

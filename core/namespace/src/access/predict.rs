@@ -105,7 +105,7 @@ impl View for HeldView<'_> {
 /// Whether the group will permit this change. `false` also if the mount knows too little.
 pub fn predict_permission(held: &dyn HeldInodes, actor: &Actor, op: &NamespaceOp) -> bool {
     // Whether a token reaches a file with several names depends on where all of them are.
-    let may_leave_scope = actor.scope.is_some() && matches!(op, NamespaceOp::Link { .. });
+    let may_leave_scope = actor.scope.is_some() && !actor.is_confined_host() && matches!(op, NamespaceOp::Link { .. });
     (!may_leave_scope || planted::is(Bug::TokenLinksAlone))
         && Checker::over(HeldView(held), actor).check_reachable(op).is_ok()
 }

@@ -23,7 +23,9 @@ impl<R: Rows + ?Sized> Checker<'_, StoredView<'_, R>> {
                     self.show(&mut entry.attributes)?;
                 }
             }
-            NamespaceAnswer::XattrNames(names) => names.retain(|name| !name.starts_with(b"trusted.")),
+            NamespaceAnswer::XattrNames(names) if !self.actor.is_confined_host() => {
+                names.retain(|name| !name.starts_with(b"trusted."));
+            }
             _ => {}
         }
         Ok(answer)
@@ -49,6 +51,7 @@ impl<R: Rows + ?Sized> Checker<'_, StoredView<'_, R>> {
             NamespaceRead::GetXattr { inode, name } => match name.as_slice() {
                 name if is_acl(name) || name.starts_with(b"security.") => Ok(()),
                 GRANTS_ATTRIBUTE => Ok(()),
+                _ if self.actor.is_confined_host() => Ok(()),
                 name if name.starts_with(b"trusted.") && name != LIFECYCLE_ATTRIBUTE => {
                     Err(ErrorCode::NoAttribute.into())
                 }

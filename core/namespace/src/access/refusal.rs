@@ -22,6 +22,8 @@ pub(super) enum Refusal<'a> {
 pub(super) enum Lack {
     #[error("it is not in the directory of the token")]
     OutsideToken,
+    #[error("it is not in the volume of the certificate")]
+    OutsideVolume,
     #[error("it is not public")]
     NotPublic,
     #[error("directory {0} above does not let the user through")]

@@ -158,6 +158,9 @@ impl<S: Store> Applier<'_, S> {
         match kind {
             CommandKind::OpenSession { label } => self.open_host_session(label, ask),
             CommandKind::OpenUserSession { label, user, token } => self.open_user_session(label, (*user, *token), time),
+            CommandKind::OpenConfinedSession { label, user, secret } => {
+                self.open_confined_session(label, (*user, *secret), time)
+            }
             CommandKind::EndSessions { sessions } => self.end_sessions(sessions, ask),
             CommandKind::IssueToken {
                 id,

@@ -17,6 +17,7 @@ mod audit;
 mod byzantine;
 mod changes;
 mod cluster;
+mod confined;
 mod conflicts;
 mod events;
 mod export;

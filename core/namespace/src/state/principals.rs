@@ -3,6 +3,7 @@
 //! No name is used twice, so nobody inherits the entries that access lists have for a removed one.
 
 use dfs_common::access::{ADMIN, Subject, usual_roles};
+use dfs_common::confined::ConfinedHost;
 use dfs_common::principal::{Group, ROSTER_MAX};
 use dfs_common::wire::listing::PrincipalSet;
 use dfs_common::{
@@ -273,6 +274,9 @@ impl<S: Store> State<S> {
 
     /// `None`: the principal is not a mapped host.
     pub fn mapped_host(&self, id: UserId) -> Result<Option<MappedHost>, StoreError> {
+        if ConfinedHost::of(id).is_some() {
+            return Ok(Some(ConfinedHost::mapped_host()));
+        }
         let _cache = self.cache.read();
         let user: Option<User> = store::get(&self.store, &keys::user(id))?;
         Ok(match (user, profile(&self.store, id)?.kind) {

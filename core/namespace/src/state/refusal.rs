@@ -33,6 +33,8 @@ pub(super) enum Refusal<'a> {
     NotOfNumber(&'a PrincipalName, UserId),
     #[error("this certificate is for user number {}, who does not exist", .0.0)]
     NoNumber(UserId),
+    #[error("this certificate is for volume {0}, which has been removed")]
+    VolumeRemoved(dfs_common::VolumeId),
     #[error("user {0} exists already; names are never used again")]
     UserExists(&'a PrincipalName),
     #[error("user {0} is disabled; an administrator can enable it: dfs user enable {0}")]
@@ -49,7 +51,7 @@ dfs_common::error_code!(Refusal<'_> {
     AnswersItself | Answered => BadMessage,
     TooFarAhead => Overloaded,
     NoUser | NotOfNumber => NotFound,
-    NoNumber | Disabled | Removed => Unauthorized,
+    NoNumber | VolumeRemoved | Disabled | Removed => Unauthorized,
     UserExists => Exists,
     Host => InvalidArgument,
 });

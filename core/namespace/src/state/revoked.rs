@@ -1,5 +1,6 @@
 //! Revoked certificates (docs/internals/access.md).
 
+use dfs_common::confined::ConfinedHost;
 use dfs_common::wire::members::{REVOKED_MAX, Revoked};
 use dfs_common::{CertificateIssue, NodeName, UserId};
 
@@ -46,13 +47,18 @@ impl<S: Store> State<S> {
     /// The issue that a new certificate of this name needs.
     ///
     /// # Errors
-    /// If it is the name of a user who is disabled or does not exist.
+    /// If it is the name of a user who is disabled or does not exist, or of a host that is confined
+    /// to a removed volume.
     pub fn issue_of(&self, name: NodeName) -> dfs_common::Result<CertificateIssue> {
         let _cache = self.cache.read();
-        match UserId::of(name).map(|id| enabled(&self.store, id)) {
+        let standing = match ConfinedHost::of(name) {
+            Some(host) => Some(super::confined::actor(&self.store, host).map(drop)),
+            None => UserId::of(name).map(|id| enabled(&self.store, id).map(drop)),
+        };
+        match standing {
             Some(Err(OpError::Store(error))) => Err(error.into()),
             Some(Err(OpError::Answer(error))) => Err(error),
-            _ => Ok(read(&self.store)?.get(&name).copied().unwrap_or_default()),
+            _ => Ok(read(&self.store)?.get(&name.member()).copied().unwrap_or_default()),
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use dfs_common::actor::{Actor, Scope};
+use dfs_common::confined::ConfinedHost;
 use dfs_common::token::TOKEN_MAX_SECONDS;
 use dfs_common::wire::gateway::Proof;
 use dfs_common::wire::members::MemberKey;
@@ -102,6 +103,9 @@ pub(super) fn actor<R: Rows + ?Sized>(rows: &R, session: &SessionRow) -> OpResul
 /// The same without a session.
 pub(super) fn actor_of<R: Rows + ?Sized>(rows: &R, reader: Reader) -> OpResult<Option<(UserId, Actor)>> {
     let Some(holder) = reader.user else { return Ok(None) };
+    if let Some(host) = ConfinedHost::of(holder).filter(|_| reader.token.is_none()) {
+        return Ok(Some((holder, super::confined::actor(rows, host)?)));
+    }
     let user = enabled(rows, holder)?;
     let Some(token) = reader.token else {
         return Ok(Some((holder, acting(rows, holder, user)?)));

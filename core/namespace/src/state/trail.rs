@@ -2,6 +2,7 @@
 //! servers have the same records.
 
 use dfs_audit::{Actor, Changes, Checkpoint, Receipts, Record, RecordedPlace, SEGMENT_BYTES, Trail};
+use dfs_common::confined::ConfinedHost;
 use dfs_common::wire::audit::AuditSettings;
 use dfs_common::wire::meta::ChangeRequest;
 use dfs_common::{ClusterId, NodeName, SessionId, Timestamp, User, UserId};
@@ -225,6 +226,9 @@ fn on_host(host: &str, uid: u32) -> Actor<'static> {
 
 fn actor<R: Rows + ?Sized>(rows: &R, asker: Requester) -> Result<Actor<'static>, StoreError> {
     let Some(asker) = asker else { return Ok(Actor::Group) };
+    if let Some(host) = ConfinedHost::of(asker) {
+        return Ok(Actor::User(String::from(host.name()).into()));
+    }
     let user: Option<User> = match UserId::of(asker) {
         Some(id) => super::people::user(rows, id)?,
         None => None,

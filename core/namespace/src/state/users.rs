@@ -3,6 +3,7 @@
 use dfs_common::access::{DataPlace, FIRST_USER};
 use dfs_common::actor::Actor;
 use dfs_common::clone::Layer;
+use dfs_common::confined::ConfinedHost;
 use dfs_common::inline::Placement;
 use dfs_common::wire::meta::ChangeRequest;
 use dfs_common::wire::namespace::{AccessAnswer, NamespaceAnswer, NamespaceRead};
@@ -55,16 +56,19 @@ pub(super) fn user_of<R: Rows + ?Sized>(
     if session == SessionId::SYSTEM && visitor.is_none() {
         return Ok(None);
     }
+    // Even a cluster without users has these.
+    let is_built_in = |user| user == UserId::ANONYMOUS || ConfinedHost::of(user).is_some();
     match (
         store::get_often::<SessionRow, _>(rows, &keys::session(session))?,
         visitor,
     ) {
         (Some(_), Some(token)) => tokens::visitor(rows, token),
-        // Even a cluster without users has the anonymous one.
-        (Some(row), None) if counters.next_user.0 != FIRST_USER || row.user == Some(UserId::ANONYMOUS) => {
+        (Some(row), None) if counters.next_user.0 != FIRST_USER || row.user.is_some_and(is_built_in) => {
             tokens::actor(rows, &row)
         }
-        (_, None) if counters.next_user.0 == FIRST_USER => Ok(None),
+        (Some(_), None) => Ok(None),
+        // Without a key for capabilities, only hosts have had sessions.
+        (None, None) if counters.next_user.0 == FIRST_USER && rows.get(&keys::SECRET)?.is_none() => Ok(None),
         _ => Err(Refusal::SessionExpired(session).into()),
     }
 }
@@ -274,12 +278,15 @@ impl<S: Store> State<S> {
         self.cache.read().counters.next_user.0 != FIRST_USER
     }
 
+    /// Whether there has ever been a user or a confined host.
+    pub fn has_capabilities(&self) -> Result<bool, StoreError> {
+        let _cache = self.cache.read();
+        Ok(self.store.get(&keys::SECRET)?.is_some())
+    }
+
     /// Whether capabilities are due to be renewed, or the last renewal has left expired tokens.
     pub fn has_old_capabilities(&self, now: Timestamp) -> Result<bool, StoreError> {
         let cache = self.cache.read();
-        if cache.counters.next_user.0 == FIRST_USER {
-            return Ok(false);
-        }
         let row: Option<SecretRow> = store::get(&self.store, &keys::SECRET)?;
         let Some(row) = row else { return Ok(false) };
         Ok(is_old(&row, now)

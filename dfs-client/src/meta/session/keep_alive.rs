@@ -216,7 +216,12 @@ impl Session {
 
     /// Ends the session. Without this, the group would end it after the lease.
     pub(crate) async fn end(&self, deadline: Instant) {
-        let request = MetaRequest::CloseSession { session: self.id() };
+        self.end_other(self.id(), deadline).await;
+    }
+
+    /// The same for any session of this certificate.
+    pub(crate) async fn end_other(&self, session: dfs_common::SessionId, deadline: Instant) {
+        let request = MetaRequest::CloseSession { session };
         let what = || "end of the session".to_owned();
         if let Err(error) = self.leader.ask(&request, deadline, Duration::ZERO, &what).await {
             tracing::debug!(%error, "the session was not closed");

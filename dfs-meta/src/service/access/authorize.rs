@@ -1,6 +1,7 @@
 //! Authorization: which requests a peer may send. The role and number in its certificate decide,
 //! before anything else in the request is examined.
 
+use dfs_common::confined::ConfinedHost;
 use dfs_common::wire::meta::MetaRequest;
 use dfs_common::{Error, NodeName, Role, UserId};
 
@@ -20,7 +21,10 @@ pub(crate) fn authorize(peer: NodeName, request: &MetaRequest) -> Result<(), Err
         Senders::Hosts | Senders::HostsAndNodes if is_user => return Err(RequestError::ForHosts { peer, what }.into()),
         Senders::Admins => (is_admin, "administrators"),
         Senders::Mounts | Senders::Hosts => (is_mount, "clients and admins"),
-        Senders::Users => (is_user || is_admin, "users of the cluster and admins"),
+        Senders::Users => (
+            is_user && ConfinedHost::of(peer).is_none() || is_admin,
+            "users of the cluster and admins",
+        ),
         Senders::MountsAndNodes | Senders::HostsAndNodes => {
             (is_mount || role == Role::Storage, "clients, admins and storage nodes")
         }

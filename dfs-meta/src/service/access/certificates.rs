@@ -29,12 +29,14 @@ enum Refusal {
         "the certificate of a key server ends when it is replaced: dfs keys replace. It has the key of the authority, so after a theft see also: dfs credentials renew --new-authority"
     )]
     Keys,
+    #[error("{0} is confined to a volume, and ends with the certificate of its host: dfs cert revoke {1}")]
+    Confined(NodeName, NodeName),
     #[error("{0}")]
     Invalid(String),
 }
 
 dfs_common::error_code!(Refusal {
-    Own | Meta | Keys => InvalidArgument,
+    Own | Meta | Keys | Confined => InvalidArgument,
     Invalid => Unauthorized,
 });
 
@@ -87,6 +89,7 @@ pub(crate) async fn revoke(shared: &Shared, by: Requester, name: NodeName, time:
     let peer = by.name;
     match name.role {
         _ if name == peer => return Err(Refusal::Own(name).into()),
+        _ if name.member() != name => return Err(Refusal::Confined(name, name.member()).into()),
         Role::Meta => return Err(Refusal::Meta.into()),
         Role::Keys => return Err(Refusal::Keys.into()),
         Role::Client | Role::Admin | Role::Storage => {}
@@ -101,7 +104,7 @@ pub(crate) async fn revoke(shared: &Shared, by: Requester, name: NodeName, time:
     };
     let mut ended = Vec::new();
     for info in shared.state.sessions()? {
-        if info.session < later && shared.state.owner_of(info.session)? == Some(name) {
+        if info.session < later && shared.state.owner_of(info.session)?.map(NodeName::member) == Some(name) {
             ended.push(info.session);
         }
     }

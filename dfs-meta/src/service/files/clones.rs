@@ -10,7 +10,7 @@ use dfs_common::ranges::ByteRanges;
 use dfs_common::wire::clones::BaseRequest;
 use dfs_common::wire::meta::MetaResponse;
 use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceRead, WrappedKey};
-use dfs_common::{ErrorCode, Result};
+use dfs_common::{ErrorCode, Result, Role};
 use dfs_namespace::BaseRow;
 use dfs_namespace::command::{CommandKind, NewBase, Outcome};
 use tokio::time::Instant;
@@ -48,9 +48,12 @@ pub(crate) async fn keep_base(
     if file.placement.is_in_metadata() {
         return Err(ErrorCode::NotSupported.into());
     }
-    if shared.state.volume_of(target)? != Some(volume) {
-        return Err(ErrorCode::OtherVolume.into());
-    }
+    // A clone's key opens its source, so only administrators may carry it into another volume.
+    let may_cross = by.name.role == Role::Admin && shared.state.protocol()? >= 37;
+    let of_target = shared.state.volume_of(target)?;
+    let volume = of_target
+        .filter(|&other| other == volume || may_cross)
+        .ok_or(ErrorCode::OtherVolume)?;
     let layer = Layer {
         base: BaseId {
             data: file.data,

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use dfs_common::confined::ConfinedHost;
 use dfs_common::wire::meta::{KeepAlive, MetaResponse, SESSION_LEASE_MS};
 use dfs_common::wire::observe::MountReport;
 use dfs_common::{InodeId, NodeName, Result, SessionId, UserId};
@@ -50,7 +51,11 @@ pub(crate) async fn open(
         Grounds::Token(id, token) => Some((id, token)),
         _ => None,
     };
-    let root = token.as_ref().map_or(InodeId::ROOT, |(_, token)| token.inode);
+    let root = match ConfinedHost::of(peer) {
+        // Without the volume, the command is refused.
+        Some(host) => shared.state.volume(host.volume())?.map(|volume| volume.root),
+        None => token.as_ref().map(|(_, token)| token.inode),
+    };
     // With a token, a mapped host acts as the one user who gave it.
     let host = match UserId::of(peer).filter(|_| token.is_none()) {
         Some(user) => shared.state.mapped_host(user)?.map(Box::new),
@@ -58,6 +63,11 @@ pub(crate) async fn open(
     };
     let command = match (UserId::of(peer), grounds) {
         (_, Grounds::Gateway(token)) => CommandKind::OpenGatewaySession { label, token },
+        (Some(user), _) if ConfinedHost::of(user).is_some() => {
+            shared.check_indexes()?;
+            let secret = shared.secret(by.id)?;
+            CommandKind::OpenConfinedSession { label, user, secret }
+        }
         (Some(user), _) => {
             let token = token.map(|(id, _)| id);
             CommandKind::OpenUserSession { label, user, token }
@@ -74,7 +84,7 @@ pub(crate) async fn open(
                 session,
                 lease_ms: SESSION_LEASE_MS as u32,
                 time: shared.clock.command_time(),
-                root,
+                root: root.unwrap_or(InodeId::ROOT),
                 host,
                 notices: shared.notices()?,
             })

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dfs_common::confined::ConfinedHost;
 use dfs_common::wire::lease::{
     Grant, LeaseKind, RecallQuestion, Recalls, WRITE_LEASES_TOGETHER, WriteGrant, WriteLeaseRequest,
 };
@@ -552,18 +553,23 @@ impl Shared {
 
     /// The mounts of users drop what they have cached, since they may know less from now on.
     pub(crate) fn renew_caches_of_users(&self) -> Result<()> {
-        self.recall_from_users(LeaseTable::renew)
+        // No mode or list restricts a confined host, so one tenant's chmod costs the others nothing.
+        self.recall_from_users(|user| ConfinedHost::of(user).is_none(), LeaseTable::renew)
     }
 
     /// The mounts of users drop their capabilities from before this epoch.
     pub(crate) fn recall_capabilities(&self, epoch: AccessEpoch) -> Result<()> {
-        self.recall_from_users(|table, session| table.recall_capabilities(session, epoch))
+        self.recall_from_users(|_| true, |table, session| table.recall_capabilities(session, epoch))
     }
 
-    fn recall_from_users(&self, recall: impl Fn(&mut LeaseTable, SessionId)) -> Result<()> {
+    fn recall_from_users(
+        &self,
+        concerns: fn(UserId) -> bool,
+        recall: impl Fn(&mut LeaseTable, SessionId),
+    ) -> Result<()> {
         let sessions = self.state.sessions()?.into_iter();
         let users: Vec<SessionId> = sessions
-            .filter(|info| info.user.is_some())
+            .filter(|info| info.user.is_some_and(concerns))
             .map(|info| info.session)
             .collect();
         if users.is_empty() {

@@ -185,7 +185,7 @@ pub(super) async fn purge(shared: &Arc<Shared>, inodes: &[InodeId]) -> Result<()
         inodes: inodes.to_vec(),
     };
     shared.propose(command, PROPOSE_DEADLINE).await?;
-    if shared.state.has_users() && !data_ids.is_empty() {
+    if shared.state.has_capabilities()? && !data_ids.is_empty() {
         shared.purges.lock().note(Instant::now(), &data_ids);
     }
     Ok(())

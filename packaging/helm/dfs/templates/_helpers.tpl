@@ -26,7 +26,7 @@ annotations:
 {{- define "dfs.pod" -}}
 {{- $values := last . -}}
 enableServiceLinks: false
-automountServiceAccountToken: {{ eq (index . 1) "controller" }}
+automountServiceAccountToken: {{ has (index . 1) (list "controller" "renewal") }}
 nodeSelector:
   {{- toYaml (merge (dict "kubernetes.io/os" "linux") $values.nodeSelector) | nindent 2 }}
 {{- with (first .).Values.imagePullSecrets }}

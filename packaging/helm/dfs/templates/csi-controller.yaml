@@ -39,6 +39,9 @@ spec:
             - --timeout={{ $values.timeoutSeconds }}s
             - --leader-election
             - --feature-gates=VolumeAttributesClass=false
+            # A claim takes several requests, and the default allows five a second.
+            - --kube-api-qps=50
+            - --kube-api-burst=100
         {{- include "dfs.sidecar" (list $ "resizer" "resizer") | nindent 8 }}
             - --timeout={{ $values.timeoutSeconds }}s
             - --leader-election

@@ -1,6 +1,7 @@
 {{- if .Values.csi.enabled }}
 {{- $values := .Values.csi.node }}
 {{- $kubelet := clean .Values.csi.kubeletDirectory }}
+{{- $hasMounter := .Values.csi.mounter.enabled }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -16,17 +17,9 @@ spec:
       {{- include "dfs.podMetadata" (list $ "node" $values) | nindent 6 }}
     spec:
       {{- include "dfs.pod" (list $ "node" $values) | nindent 6 }}
-      {{- if .Values.csi.mounter.enabled }}
-      initContainers:
-        # The mounter's pod outlives an upgrade, and finds the new program here.
-        - name: program
-          {{- include "dfs.image" $ | nindent 10 }}
-          {{- include "dfs.privileged" $ | nindent 10 }}
-          command: [sh, -ec, "cd /var/lib/dfs-csi; cp /usr/bin/dfs dfs.new; sync dfs.new; mv dfs.new dfs"]
-          resources: {{ toJson $values.resources }}
-          volumeMounts:
-            - {name: host-directory, mountPath: /var/lib/dfs-csi, mountPropagation: HostToContainer}
-      {{- end }}
+      # SELinux lets only this type reach the socket of a privileged container, in a directory of the node.
+      securityContext:
+        seLinuxOptions: {type: spc_t}
       containers:
         - name: dfs
           {{- include "dfs.image" $ | nindent 10 }}
@@ -35,7 +28,10 @@ spec:
           args:
             - --endpoint=unix:///csi/csi.sock
             - --node-id=$(NODE_NAME)
-            - --mount=/var/lib/dfs-csi/mount
+            - {{ $hasMounter | ternary "--mounter=/var/lib/dfs-csi" "--mount=/var/lib/dfs-csi/mount" }}
+            {{- with $values.maxVolumes }}
+            - --max-volumes={{ int . }}
+            {{- end }}
             - {{ print "--root=" .Values.csi.root | quote }}
             {{- include "dfs.logOptions" $ | nindent 12 }}
           env:
@@ -45,7 +41,9 @@ spec:
           volumeMounts:
             - {name: socket, mountPath: /csi}
             - {name: kubelet, mountPath: {{ quote $kubelet }}, mountPropagation: Bidirectional}
-            - {name: host-directory, mountPath: /var/lib/dfs-csi, mountPropagation: HostToContainer}
+            - name: host-directory
+              mountPath: /var/lib/dfs-csi
+              mountPropagation: {{ $hasMounter | ternary "Bidirectional" "HostToContainer" }}
         {{- include "dfs.sidecar" (list $ "registrar" "registrar") | nindent 8 }}
             - {{ print "--kubelet-registration-path=" $kubelet "/plugins/dfs.csi/csi.sock" | quote }}
         {{- include "dfs.sidecar" (list $ "liveness-probe" "livenessProbe") | nindent 8 }}

@@ -1,5 +1,5 @@
-{{- /* Only the controller's sidecars talk to the API server. The driver has no topology, attaches
-       nothing and takes no Secrets from classes, so they need no rights to those. */}}
+{{- /* Of the driver, only the controller's sidecars talk to the API server. It has no topology,
+       attaches nothing and takes no Secrets from classes, so they need no rights to those. */}}
 {{- if .Values.csi.enabled }}
 {{- $name := print .Release.Name "-controller" }}
 {{- $global := print .Release.Namespace "-" $name }}

@@ -13,6 +13,25 @@ spec:
     app.kubernetes.io/instance: {{ quote .Release.Name }}
   ports:
     - {name: metrics, port: 9200, targetPort: metrics}
+{{- $mounter := and .Values.csi.enabled .Values.csi.mounter.enabled .Values.csi.mounter.metricsPort }}
+{{- if $mounter }}
+---
+# Mounters declare no port.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}-mounter
+  namespace: {{ quote .Release.Namespace }}
+  labels:
+    {{- include "dfs.selector" (list $ "metrics") | nindent 4 }}
+spec:
+  clusterIP: None
+  ipFamilies: [{{ .Values.ipFamily }}]
+  selector:
+    {{- include "dfs.selector" (list $ "mounter") | nindent 4 }}
+  ports:
+    - {name: metrics, port: {{ $mounter }}}
+{{- end }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
@@ -25,7 +44,8 @@ spec:
   selector:
     matchLabels:
       {{- include "dfs.selector" (list $ "metrics") | nindent 6 }}
-  sampleLimit: 500
+  # A mounter has up to 500 for each volume.
+  sampleLimit: {{ $mounter | empty | ternary 500 250000 }}
   endpoints:
     - port: metrics
       interval: {{ .Values.serviceMonitor.interval }}

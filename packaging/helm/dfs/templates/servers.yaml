@@ -27,7 +27,6 @@ spec:
   ordinals: {start: 1}
   # No server is ready alone. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
-  minReadySeconds: 10
   selector:
     matchLabels:
       {{- include "dfs.selector" (list $ $role) | nindent 6 }}
@@ -81,6 +80,9 @@ spec:
             httpGet: {path: /ready, port: metrics}
             periodSeconds: 2
             timeoutSeconds: 2
+            # An update goes on once a server has been ready for 10 s. Kubernetes may ignore
+            # minReadySeconds with the policy Parallel.
+            successThreshold: 6
           livenessProbe:
             httpGet: {path: /alive, port: metrics}
             timeoutSeconds: 5

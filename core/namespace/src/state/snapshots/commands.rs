@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use dfs_common::snapshot::{SCHEDULES_MAX, SNAPSHOTS_MAX, VOLUME_SNAPSHOTS_MAX};
+use dfs_common::snapshot::{MadeBy, SCHEDULES_MAX, SNAPSHOTS_MAX, VOLUME_SNAPSHOTS_MAX};
 use dfs_common::wire::namespace::NamespaceChange;
 use dfs_common::wire::snapshots::{
     BACKUP_TEXT_MAX_BYTES, BACKUPS_MAX, NewSnapshots, Promotion, Schedule, SnapshotChange,
@@ -108,7 +108,15 @@ impl<S: Store> Applier<'_, S> {
     }
 
     fn begin_each(&mut self, new: &NewSnapshots, now: Timestamp) -> OpResult<Vec<Snapshot>> {
-        let volumes: BTreeSet<VolumeId> = new.volumes.iter().copied().collect();
+        let mut volumes: BTreeSet<VolumeId> = new.volumes.iter().copied().collect();
+        // A backup has listed them a moment ago, and needs only the first to be still there.
+        if new.made_by == MadeBy::Backup && has_protocol_37(&self.rows)? {
+            for &volume in new.volumes.iter().skip(1) {
+                if volume != VolumeId::DEFAULT && volumes::existing(&self.rows, volume)?.is_none() {
+                    volumes.remove(&volume);
+                }
+            }
+        }
         if self.snapshots.count() + volumes.len() > SNAPSHOTS_MAX {
             return Err(Refusal::TooMany.into());
         }
