@@ -311,9 +311,13 @@ const ALL: &[Long] = &[
     },
     Long {
         name: "kubernetes",
-        takes: "10 min",
-        what: "the Helm chart on a real API server from conda-forge, and its pods as processes in namespaces",
-        run: |more| ignored_tests(&with(&["exports::kubernetes"], more)),
+        takes: "45 min",
+        what: "the Helm chart on a real kubelet in namespaces: restarts, an upgrade, a greedy tenant and 5,000 claims",
+        run: |more| {
+            let packages = ["mmdebstrap", "nftables", "procps"];
+            crate::tools::install_with_apt(crate::steps::Lane::Front, &packages)?;
+            ignored_tests(&with(&["exports::kubernetes"], more))
+        },
     },
     Long {
         name: "fuzz",

@@ -15,6 +15,7 @@ use anyhow::Context;
 use dfs_command::system::daemon;
 use dfs_command::{Code, Outcome};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::retry_on_intr;
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -100,7 +101,10 @@ pub fn run(arguments: &GuardArgs) -> Outcome {
 fn ends_soon(process: u32) -> bool {
     let opened = Pid::from_raw(process.cast_signed()).map(|pid| pidfd_open(pid, PidfdFlags::empty()));
     match opened {
-        Some(Ok(process)) => poll(&mut [PollFd::new(&process, PollFlags::IN)], Some(&END_DEADLINE)) == Ok(1),
+        // The signal comes again for each further thread of that process that ends.
+        Some(Ok(process)) => {
+            retry_on_intr(|| poll(&mut [PollFd::new(&process, PollFlags::IN)], Some(&END_DEADLINE))) == Ok(1)
+        }
         other => matches!(other, Some(Err(rustix::io::Errno::SRCH))),
     }
 }

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Installs and upgrades the Helm chart on a real API server. No pod runs here; pods.py runs them.
+# Installs and upgrades the Helm chart on a real API server. No pod runs here; pods.py and node/ run them.
 # Needs helm, kubectl, kube-apiserver, etcd and dfs on PATH, and a scratch directory in L.
 set -eEuo pipefail
 HERE=$(cd "$(dirname "$0")" && pwd)
@@ -109,6 +109,8 @@ refused 'hostDirectory' --set csi.hostDirectory=/var
 refused 'write' --set csi.storageClass.parameters.write=TWO
 refused 'inodes' --set csi.storageClass.parameters.inodes=0
 refused 'replicas' --set csi.storageClass.parameters.replicas=2
+refused 'sourceData' --set csi.storageClass.parameters.sourceData=link
+refused 'maxVolumes' --set csi.node.maxVolumes=-1
 refused 'umask' --set gateway.umask=22
 refused 'either it or' --set gateway.behindTls=true,gateway.tlsSecret=tls
 refused 'ipFamily' --set ipFamily=both
@@ -145,6 +147,9 @@ is "$(may get secrets -n dfs)" no
 is "$(may list pods -A)" no
 is "$(may delete persistentvolumeclaims -A)" no
 is "$(may list volumesnapshotclasses)" no
+
+renewal_may() { kubectl auth can-i --as system:serviceaccount:dfs:dfs-renewal -n dfs "$@" 2> /dev/null || true; }
+is "$(renewal_may patch secret/dfs-host) $(renewal_may patch secret/dfs-keys) $(renewal_may get secrets)" 'yes no no'
 
 echo "a further storage node restarts no pod"
 templates() { workloads dfs | jq -c '[.items[].spec.template]'; }

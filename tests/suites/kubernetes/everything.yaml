@@ -23,11 +23,12 @@ admin: {mount: true}
 csi:
   kubeletDirectory: /srv/kubelet/
   hostDirectory: /srv/dfs-csi
+  node: {maxVolumes: 100}
   mounter: {options: [cache=/var/lib/dfs-csi/cache, cache_size=100M]}
   snapshots: {enabled: true, class: {default: true}}
   storageClass:
     name: shared
-    parameters: {inodes: 1000000, write: ALL, owner: alice}
+    parameters: {inodes: 1000000, write: ALL, owner: alice, sourceData: copy}
     mountOptions: [noexec]
 gateway:
   enabled: true

@@ -29,6 +29,13 @@ def children(pid):
     return [int(child) for task in tasks for child in (task / "children").read_text().split()]
 
 
+def is_mount(pid):
+    try:
+        return b"\0mount\0" in Path(f"/proc/{pid}/cmdline").read_bytes()
+    except OSError:
+        return False
+
+
 class Mounter:
     def __init__(self):
         ready = Path(LOCAL, f"ready-{time.monotonic_ns()}")
@@ -180,8 +187,12 @@ print("a stopping mounter serves its last pod, and nothing is left")
 unpublish("node", "second", second)
 assert len(volume_mounts()) == 1
 sanity("node")
-states = lambda: [Path(f"/proc/{it}/stat").read_text().rpartition(")")[2].split()[0] for it in children(mounter.pid)]  # noqa: E731
-until("the end of ended mounts' processes", lambda: "Z" not in states())
+until("the end of the other processes", lambda: len(children(mounter.pid)) == 1)
+for _ in range(3):
+    [killed] = until("the mount's process", lambda: list(filter(is_mount, children(mounter.pid))))
+    os.kill(killed, signal.SIGKILL)
+    until("its end", lambda killed=killed: not is_mount(killed))
+    write(f"{first}/again")
 mounter.signal(signal.SIGTERM)
 time.sleep(1)
 write(f"{first}/last")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the chart's pods as local processes: the cluster forms, mounts, and restarts at other addresses.
+"""Runs the chart's pods as local processes: the cluster forms on three nodes, and restarts at other addresses.
 
 Needs root, PyYAML, helm and dfs on PATH, and a scratch directory in L.
 """
@@ -99,7 +99,7 @@ class Scenario:
             assert self.on_node(2, each).read_bytes() == self.content
 
     def cluster_forms(self):
-        # The mounts, and the first servers, start before any name resolves.
+        # The mounters, and the first servers, start before any name resolves.
         mounters = [self.kubelet.create(f"dfs-mounter-{number}", NODES[number]) for number in (1, 2)]
         # Both nodes have the bridge's address here, so only one can have the port.
         mounters[1].main = mounters[1].main | {"args": mounters[1].main["args"][:-1]}
@@ -111,6 +111,8 @@ class Scenario:
         self.kubelet.publish_names()
         for pod in [*mounters, admin]:
             self.wait_ready(pod)
+        for pod in mounters:
+            pod.execute("sh", "-ec", f"mkdir {MOUNT}; dfs mount -o allow_other --log-file /var/lib/dfs-csi/log {MOUNT}")
         soon(lambda: self.admin("keys", "backup", "--automatic", "/backup", input="a long passphrase\n"))
         status = self.wait_healthy()
         machines = [node["machine"] for node in status["storage"]]
@@ -125,7 +127,7 @@ class Scenario:
         for name in SERVERS:
             assert self.pods[name].execute("sh", "-c", "id -u; ls -A /tmp; test ! -e /seed") == "10001\n"
             assert (self.pods[name].volumes["data"] / "credentials/ca.key").exists() == ("keys" in name)
-        assert self.pods["dfs-mounter-1"].execute("ls", "/etc/dfs").split() == ["cluster.toml", "credentials"]
+        assert self.pods["dfs-mounter-1"].execute("ls", "/etc/dfs").split() == ["cluster.toml", "credentials", "ready"]
 
     def gateway_serves(self):
         key, certificate = self.directory / "tls.key", self.directory / "tls.crt"
@@ -224,18 +226,6 @@ class Scenario:
         self.wait_healthy()
         self.check_files()
 
-    def mounter_replaces_its_dead_mount(self):
-        mounter = self.pods["dfs-mounter-1"]
-        mounter.stop(signal.SIGKILL)
-        fails("not connected", lambda: os.statvfs(self.on_node(1, "")))
-        mounter.start_main()
-        soon(lambda: os.statvfs(self.on_node(1, "first")))
-        assert mounter.execute("readlink", "/proc/1/exe") == "/var/lib/dfs-csi/dfs\n"
-        assert mounter.execute("grep", "-c", MOUNT, "/proc/mounts") == "1\n"
-        assert self.on_node(1, "first").read_bytes() == self.content
-        assert mounter.delete() == 0
-        assert list(self.on_node(1, "").iterdir()) == []
-
     def admin_needs_no_privileges(self):
         assert self.pods["dfs-admin-a"].delete() == 0
         self.kubelet.apply(run("helm", "template", "dfs", CHART, "-n", NAMESPACE, "--set", "image.repository=dfs"))
@@ -256,7 +246,6 @@ STEPS = [
     Scenario.only_new_credentials_replace_a_certificate,
     Scenario.driver_starts,
     Scenario.removed_storage_node_is_added_again,
-    Scenario.mounter_replaces_its_dead_mount,
     Scenario.admin_needs_no_privileges,
 ]
 

@@ -7,4 +7,4 @@ micromamba create -qy -p "$L/programs" -c conda-forge etcd kubernetes-{helm,clie
 PATH=$L/programs/bin:$PATH
 "$SCRIPTS/../kubernetes/chart.sh"
 python3 "$SCRIPTS/../kubernetes/pods.py"
-"$SCRIPTS/../kubernetes/node/run.py" test
+"$SCRIPTS/../kubernetes/node/run.py" test --noexec

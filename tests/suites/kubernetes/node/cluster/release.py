@@ -5,7 +5,7 @@ import os
 from typing import Any
 
 from cluster import images, kube, node
-from cluster.shell import run
+from cluster.shell import run, until
 
 NAME = NAMESPACE = "dfs"
 KEYS, DISKS, DISK_CLASS = "/root/dfs-keys", "/var/lib/disks", "local"
@@ -60,8 +60,12 @@ def install(*settings: str) -> None:
 def upgrade(*settings: str) -> None:
     """Keeps earlier settings, and waits for every pod that Helm replaces."""
     helm("upgrade", NAME, "/chart", "--reset-then-reuse-values", *(f"--set={setting}" for setting in settings))
-    others = "--selector=app.kubernetes.io/component!=mounter"
-    kubectl("rollout", "status", "statefulsets,deployments,daemonsets", others, "--timeout=8m")
+    wait_for_pods()
+
+
+def wait_for_pods() -> None:
+    kubectl("rollout", "status", "statefulsets,deployments,daemonsets", "--timeout=8m")
+    until("old pods to end", lambda: "Terminating" not in kubectl("get", "pods"))
 
 
 def apply_secrets(storage_nodes: int) -> None:

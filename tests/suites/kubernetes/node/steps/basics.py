@@ -1,26 +1,9 @@
 """What a first user does: checks the cluster, and uses claims from pods."""
 
-import os
-from pathlib import Path
-
 from cluster import kube, release
 from cluster.shell import until
 from cluster.steps import step
-
-
-def volume_paths():
-    return [volume["path"] for volume in release.ask("volume list")]
-
-
-def remove(pods, claims):
-    """Deletes pods and claims, and checks that neither the node nor dfs keeps anything of them."""
-    volumes = [kube.get(f"pvc/{name}")["spec"]["volumeName"] for name in claims]
-    kube.delete(*(f"pod/{name}" for name in pods))
-    for volume in volumes:
-        until("the unmount", lambda volume=volume: volume not in Path("/proc/self/mountinfo").read_text())
-    kube.delete(*(f"pvc/{name}" for name in claims))
-    kube.wait("delete", *(f"pv/{volume}" for volume in volumes))
-    assert not {os.path.basename(path) for path in volume_paths()} & set(volumes)
+from cluster.tenants import remove, volume_paths
 
 
 @step
