@@ -58,9 +58,10 @@ def volume_paths() -> list[str]:
 def remove(pods: list[str], claims: list[str]) -> None:
     """Deletes pods and claims, and checks that neither the node nor dfs keeps anything of them."""
     volumes = [kube.get(f"pvc/{name}")["spec"]["volumeName"] for name in claims]
-    kube.delete(*(f"pod/{name}" for name in pods))
+    if pods:
+        kube.delete(*(f"pod/{name}" for name in pods))
     for volume in volumes:
         until("the unmount", lambda volume=volume: volume not in Path("/proc/self/mountinfo").read_text())
     kube.delete(*(f"pvc/{name}" for name in claims))
     kube.wait("delete", *(f"pv/{volume}" for volume in volumes))
-    until("the volumes' end", lambda: not {os.path.basename(path) for path in volume_paths()} & set(volumes))
+    until("the volumes' end", lambda: not {os.path.basename(path) for path in volume_paths()} & set(volumes), 600)

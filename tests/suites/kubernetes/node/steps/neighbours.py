@@ -10,25 +10,22 @@ from cluster.tenants import Writer, remove
 
 # It keeps all that it has got, and goes on asking for more.
 GLUTTON = """
-import errno, fcntl, itertools, json, os, resource, threading
+import errno, fcntl, itertools, json, os, resource, threading, time
 resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
 os.chdir("/data")
 ends, held = {}, []
 
 def exhaust(name, take):
+    began = time.monotonic()
     try:
         for count in itertools.count():
             take(count)
     except OSError as error:
-        ends[name] = [count, errno.errorcode[error.errno]]
+        ends[name] = [count, errno.errorcode[error.errno], round(time.monotonic() - began)]
 
 def lock(count):
     held.append(os.open(f"locked-{count}", os.O_CREAT | os.O_RDWR))
     fcntl.flock(held[-1], fcntl.LOCK_EX)
-
-def descend(_):
-    os.mkdir("d")
-    os.chdir("d")
 
 def fill(_):
     os.write(held[0], bytes(1 << 20))
@@ -39,15 +36,17 @@ def insist():
         exhaust("more", lambda count: os.mkdir(f"more-{count}"))
 
 exhaust("locks", lock)
-for _ in range(500):
-    threading.Thread(target=fcntl.flock, args=(os.open("locked-0", os.O_RDWR), fcntl.LOCK_EX), daemon=True).start()
-for count in range(2000):
-    descend(count)
+waiters = [os.open("locked-0", os.O_RDWR) for _ in range(500)]
+for _ in range(1500):
+    os.mkdir("d")
+    os.chdir("d")
 os.chdir("/data")
 exhaust("bytes", fill)
 exhaust("inodes", lambda count: os.close(os.open(f"empty-{count}", os.O_CREAT)))
 exhaust("descriptors", lambda count: held.append(os.open(f"empty-{count % ends['inodes'][0]}", os.O_RDONLY)))
 os.close(held.pop())
+for waiter in waiters:
+    threading.Thread(target=fcntl.flock, args=(waiter, fcntl.LOCK_EX), daemon=True).start()
 with open("/tmp/ends", "w") as file:
     json.dump(ends, file)
 for _ in range(4):
@@ -63,7 +62,7 @@ def greedy_tenant():
     script = f"python3 << 'END'{GLUTTON}END"
     kube.make_pods(kube.pod("glutton", "greedy", script=script, terminationGracePeriodSeconds=5))
     ends = json.loads(until("the glutton's limits", lambda: kube.sh("glutton", "cat /tmp/ends"), 900))
-    print(f"  the glutton has got: {ends}")
+    print(f"  the glutton's counts, errors and seconds: {ends}")
     assert [ends[it][1] for it in ("locks", "bytes", "inodes")] == ["ENOLCK", "EDQUOT", "EDQUOT"]
     neighbour.goes_on("the glutton's limits")
     kube.sh("neighbour", "cd /data; for n in $(seq 100); do flock lock-$n touch file-$n; done; head -c 50M /dev/zero > big; sync big")

@@ -69,7 +69,8 @@ def turn_over(count):
     *backups, _ = release.admin("cat /tmp/backups").splitlines()
     print(f"  nothing is left after {time.monotonic() - began:.0f} s and {len(backups)} backups")
     assert set(backups) == {"ok"}, [it for it in backups if it != "ok"]
-    release.admin("dfs backup check /tmp/repository --passphrase-file /tmp/passphrase; dfs backup stop dfs:/", timeout=600)
+    ending = "dfs backup check /tmp/repository; dfs backup stop dfs:/ --to /tmp/repository"
+    release.admin(f"export DFS_PASSPHRASE_FILE=/tmp/passphrase; {ending}", timeout=600)
     assert release.ask("snapshot list")["snapshots"] == []
     assert on_mounter("ls -A /mnt/kubernetes; rm /mnt/file; dfs umount /mnt > /dev/null") == ""
     assert "fuse.dfs" not in Path("/proc/self/mountinfo").read_text()
