@@ -218,6 +218,17 @@ mod tests {
     }
 
     #[test]
+    fn an_unseen_thread_is_refused_once_for_each_new_name_of_a_known_file() {
+        let (now, [old, new]) = (Instant::now(), names());
+        let mut shown = ShownNames::new(now);
+        shown.show(now, place(&old), FILE);
+        assert!(!shown.show_if_renamed(now, place(&old), FILE));
+        assert!(!shown.show_if_renamed(now, place(&new), OTHER));
+        assert!(shown.show_if_renamed(now, place(&new), FILE));
+        assert!(!shown.show_if_renamed(now, place(&new), FILE));
+    }
+
+    #[test]
     fn the_mounts_own_renames_move_nothing() {
         let (now, [old, new]) = (Instant::now(), names());
         let mut shown = ShownNames::new(now);

@@ -14,7 +14,19 @@ import time
 import urllib.request
 from pathlib import Path
 
-from calls import EXISTS, NOT_FOUND, PRECONDITION, UNAVAILABLE, control, create, driver, failure, publish, sanity, unpublish
+from calls import (
+    EXISTS,
+    NOT_FOUND,
+    PRECONDITION,
+    UNAVAILABLE,
+    control,
+    create,
+    driver,
+    failure,
+    publish,
+    sanity,
+    unpublish,
+)
 from cluster import DATA, DFS, LOCAL, MOUNT, ask, dfs, free_port, start, until, write
 
 sys.path.append(os.path.dirname(__file__) + "/../upgrade")

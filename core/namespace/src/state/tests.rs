@@ -6,6 +6,7 @@ mod audit;
 mod bounds;
 mod clones;
 mod conditions;
+mod confined;
 mod conflicts;
 mod costs;
 mod data_ids;

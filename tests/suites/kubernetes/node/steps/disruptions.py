@@ -27,7 +27,9 @@ def lock_waiter():
     kube.make_pods(kube.pod("holder", "locked", script="exec 9> /data/lock; flock 9; touch /data/held; sleep infinity"))
     until("the lock", lambda: kube.sh("holder", "ls /data/held"))
     for name, grace, prefix in [("polite", 30, ""), ("deaf", GRACE, "trap '' TERM; ")]:
-        kube.make_pods(kube.pod(name, "locked", script=f"{prefix}flock /data/lock true", terminationGracePeriodSeconds=grace))
+        kube.make_pods(
+            kube.pod(name, "locked", script=f"{prefix}flock /data/lock true", terminationGracePeriodSeconds=grace)
+        )
         until("the wait", lambda name=name: kube.sh(name, "grep -l request_wait_answer /proc/[0-9]*/wchan"))
         assert kube.sh(name, "flock --wait 1 --conflict-exit-code 7 /data/lock true || echo $?") == "7"
         began = time.monotonic()
@@ -61,7 +63,9 @@ def upgrade():
     kube.make_claim("upgraded")
     writer, before = Writer("writer", "upgraded"), release.pods("mounter")
     # This mounter cannot start, so the one before it must stay.
-    release.helm("upgrade", release.NAME, "/chart", "--reset-then-reuse-values", "--set=csi.mounter.options={cache_size=x}")
+    release.helm(
+        "upgrade", release.NAME, "/chart", "--reset-then-reuse-values", "--set=csi.mounter.options={cache_size=x}"
+    )
     until("the failure", lambda: any(it in release.kubectl("get", "pods") for it in ("CrashLoopBackOff", "Error")))
     writer.goes_on("a failed upgrade")
     release.upgrade(f"image.tag={tag}", "csi.mounter.options={cache=/var/lib/dfs-csi/cache,cache_size=100M}")

@@ -65,7 +65,10 @@ def greedy_tenant():
     print(f"  the glutton's counts, errors and seconds: {ends}")
     assert [ends[it][1] for it in ("locks", "bytes", "inodes")] == ["ENOLCK", "EDQUOT", "EDQUOT"]
     neighbour.goes_on("the glutton's limits")
-    kube.sh("neighbour", "cd /data; for n in $(seq 100); do flock lock-$n touch file-$n; done; head -c 50M /dev/zero > big; sync big")
+    kube.sh(
+        "neighbour",
+        "cd /data; for n in $(seq 100); do flock lock-$n touch file-$n; done; head -c 50M /dev/zero > big; sync big",
+    )
     kube.make_claim("newcomer")
     kube.make_pods(kube.pod("newcomer", "newcomer"))
     kube.sh("newcomer", "flock /data/lock cp /etc/passwd /data; sync /data/passwd")
