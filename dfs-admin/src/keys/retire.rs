@@ -379,7 +379,10 @@ pub(crate) async fn shred(admin: &Admin, request: &ShredRequest) -> Outcome<Shre
             let (client, volume) = find_volume(admin, name, Use::Destroy).await?;
             let retiring = client.retire_keys(Retirement::ShredVolume(volume)).await;
             let retiring = [retiring.map_err(Failure::plain)?].into();
-            evidence(client, vec![format!("volume {name}")], retiring).await
+            let mut evidence = evidence(client, vec![format!("volume {name}")], retiring).await?;
+            let clones = "a clone in another volume, of Kubernetes or dfs snapshot restore --share; it stays readable";
+            evidence.could_still_open.push(clones.to_owned());
+            Ok(evidence)
         }
         None => shred_files(admin, &request.paths).await,
     }

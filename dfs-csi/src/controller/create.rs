@@ -149,8 +149,8 @@ impl Controller {
     /// whose settings must not show.
     fn prepare(&self, cluster: &Cluster<'_>, NewVolume { name, record, .. }: &NewVolume) -> Answer<()> {
         let (path, filling) = (self.layout.volume(name), self.layout.filling(name));
-        // Users of the nodes have no business there.
-        wait(cluster.at(&self.layout.root).make_directories(0o700))?;
+        // Of all users, only a volume's owner gets into it.
+        wait(cluster.at(&self.layout.root).make_directories(0o711))?;
         wait(cluster.at(&path).make_directories(0o700))?;
         cluster.set_xattr(&path, ORIGIN, record.origin().as_bytes())?;
         if cluster.volume(name)?.is_some() {

@@ -7,7 +7,7 @@ use dfs_command::{Failure, files};
 use dfs_common::ErrorCode;
 use dfs_common::confined::ConfinedHost;
 use dfs_common::wire::members::Delegation;
-use dfs_crypto::certificate::Applicant;
+use dfs_crypto::certificate::{Applicant, Credentials};
 
 use super::Mounter;
 use crate::layout::Name;
@@ -15,6 +15,14 @@ use crate::status::{Answer, failed, no_volume};
 
 /// Servers of earlier protocols know no confined hosts.
 const FIRST_PROTOCOL: u32 = 37;
+
+/// Whether the volume has a certificate from other credentials than this mounter's, as after a
+/// revocation of those.
+pub(super) fn are_inherited(mounter: &Mounter, name: &Name) -> bool {
+    let stored = Credentials::load(&mounter.options.directory.credentials(name));
+    let both = stored.ok().zip(mounter.loaded.credentials().ok());
+    both.is_some_and(|(stored, own)| (stored.name().member(), stored.issue()) != (own.name(), own.issue()))
+}
 
 /// Makes the volume's directory on this machine, for a new mount. It has no credentials if the
 /// cluster cannot give any, and the mount then uses those of the host.
@@ -52,7 +60,10 @@ pub(super) async fn prepare(mounter: &Mounter, name: &Name) -> Answer<()> {
         );
     }
     let (mount_point, place) = (options.directory.mount_point(name), options.directory.credentials(name));
-    fs::create_dir_all(&mount_point).map_err(failed("create", &mount_point))?;
+    // A mount that is there may not answer.
+    if !dfs_fuse::mounts::mounted_on(&mount_point).is_ok_and(|it| it.is_some()) {
+        fs::create_dir_all(&mount_point).map_err(failed("create", &mount_point))?;
+    }
     if place.exists() {
         fs::remove_dir_all(&place).map_err(failed("remove", &place))?;
     }

@@ -46,6 +46,12 @@ pub(super) async fn supervise(mounter: &Mounter, name: &Name, started: &Started)
             started.send_replace(Some(Err(
                 Code::Unavailable.because(format!("cannot mount {name}: {why}"))
             )));
+            if is_mounted()
+                && credentials::are_inherited(mounter, name)
+                && let Err(refusal) = credentials::prepare(mounter, name).await
+            {
+                tracing::warn!(volume = %name, "the volume has no new certificate: {}", refusal.message);
+            }
         }
         if !is_mounted() {
             if let Some(cache) = &mounter.cache {

@@ -108,6 +108,7 @@ csi:
     adminSecret: ""
     # How long the sidecars wait for one call, such as a clone, before they repeat it.
     timeoutSeconds: 300
+    # With hundreds of claims at a time, it needs over 1 GiB.
     resources:
       requests: {cpu: 50m, memory: 256Mi}
     priorityClassName: system-cluster-critical

@@ -17,7 +17,7 @@ from calls import (
     sanity,
     unpublish,
 )
-from cluster import LOCAL, MOUNT, ask, mount, until
+from cluster import LOCAL, MOUNT, ask, dfs, mount, until, user
 
 sys.path.append(os.path.dirname(__file__) + "/../upgrade")
 from writer import Writer
@@ -66,6 +66,11 @@ assert failure(f"{restored}/new", 1) == errno.EROFS and failure(f"{clone}/new", 
 control("DeleteSnapshot", {1: "pvc@then"})
 assert sorted(it["path"] for it in ask("volume list")) == ["/kubernetes/clone", "/kubernetes/restored"]
 assert ask("snapshot list")["snapshots"] == []
+alices = mount("alices", user("alice"))
+create("owned", 1 << 20, {4: {1: "owner", 2: "alice"}})
+assert failure(f"{alices}/kubernetes/owned/data/new", 1) is None
+assert failure(f"{alices}/kubernetes/clone/data/new", 1) == errno.EACCES
+dfs(f"umount {alices}")
 sanity("one")
 for child in running:
     child.terminate()

@@ -195,7 +195,7 @@ assert int(read) == writer.count - 1 and os.strerror(errno.EIO) in complaint, (r
 until("the second mount", lambda: failure(f"{second}/again", 1) is None)
 write(f"{first}/again")
 
-print("a stopping mounter serves its last pod, and nothing is left")
+print("a mount outlives its process and its certificate, and nothing is left of it after its last pod")
 unpublish("node", "second", second)
 assert len(volume_mounts()) == 1
 sanity("node")
@@ -205,6 +205,11 @@ for _ in range(3):
     os.kill(killed, signal.SIGKILL)
     until("its end", lambda killed=killed: not is_mount(killed))
     write(f"{first}/again")
+dfs("cert revoke client-1")
+until("the revocation", lambda: failure(f"{first}/again", 1))
+dfs(f"credentials renew {DATA} client-1 --issue 1")
+mounter = mounter.replace()
+until("the new certificate", lambda: failure(f"{first}/again", 1) is None)
 mounter.signal(signal.SIGTERM)
 time.sleep(1)
 write(f"{first}/last")
