@@ -1,8 +1,9 @@
-//! The CSI driver, through which Kubernetes makes and mounts volumes (docs/internals/kubernetes.md).
+//! The CSI driver, through which Kubernetes makes and mounts volumes
+//! (docs/internals/kubernetes.md).
 //!
-//! The [`Controller`] makes and removes volumes through `dfs-admin`. On each machine the [`Mounter`]
-//! runs a mount for each volume in use, and the [`Node`] binds those into pods. None of the three
-//! keeps state of its own, so each can be killed at any time.
+//! The [`Controller`] makes and removes volumes through `dfs-admin`. On each machine the
+//! [`Mounter`] runs a mount for each volume in use, and the [`Node`] binds those into pods. None of
+//! the three keeps state of its own, so each can be killed at any time.
 
 mod capability;
 mod controller;
