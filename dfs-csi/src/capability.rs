@@ -25,8 +25,8 @@ pub(crate) fn access(capability: &VolumeCapability) -> Answer<Result<Access, Str
     let Some(mount) = &capability.mount else {
         return Ok(Err("dfs has no block volumes; use volumeMode: Filesystem".into()));
     };
-    // In the order of `AccessMode.Mode`: a writer on one node, a reader there, readers anywhere, one
-    // writer among them, writers anywhere, one pod that writes, and writers on one node.
+    // In the order of `AccessMode.Mode`: a writer on one node, a reader there, readers anywhere,
+    // one writer among them, writers anywhere, one pod that writes, and writers on one node.
     let (mut flags, is_exclusive) = match mode {
         1 | 6 => (MountFlags::empty(), true),
         2 => (MountFlags::RDONLY, true),

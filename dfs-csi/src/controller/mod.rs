@@ -32,8 +32,8 @@ pub struct Controller {
     backlog: Mutex<Backlog>,
 }
 
-/// Each call has a connection to the cluster, so their number is bounded. Calls that take as long as
-/// a tenant's data wants have bounds of their own, and so delay no others.
+/// Each call has a connection to the cluster, so their number is bounded. Calls that take as long
+/// as a tenant's data wants have bounds of their own, and so delay no others.
 #[derive(Clone, Copy, Debug, derive_more::Display)]
 enum Lane {
     #[display("short requests")]

@@ -61,8 +61,8 @@ impl Handlers {
         for call in &mut calls {
             (call.thread, call.owner.2) = (callers::checked(call.thread), callers::checked(call.owner.2));
         }
-        // Only FUSE_INTERRUPT tells of an unseen caller's signals, and fuser passes that on only for
-        // the requests that it has read.
+        // Only FUSE_INTERRUPT tells of an unseen caller's signals, and fuser passes that on only
+        // for the requests that it has read.
         if calls.iter().any(|call| call.thread == UNSEEN) && notifications::resend(device) {
             calls.clear();
         }

@@ -36,7 +36,7 @@ impl Handlers {
             let mode = convert::xattr_mode(flags)?;
             if convert::is_acl(&name) && caller.uid != 0 {
                 // If the caller is not in the file's group, the file loses its set-group-ID bit.
-                // A directory's bit is no privilege, so it stays if the caller's groups are unknown.
+                // A directory's bit is no privilege, so it stays for a caller of unknown groups.
                 let Attributes { gid, kind, .. } = client.attributes(inode).await?;
                 let is_presumed = subject.thread() == UNSEEN && kind == FileKind::Directory;
                 if is_presumed || groups::contains(subject.thread(), ids.local_gid(gid)) {

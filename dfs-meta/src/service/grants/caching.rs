@@ -553,7 +553,7 @@ impl Shared {
 
     /// The mounts of users drop what they have cached, since they may know less from now on.
     pub(crate) fn renew_caches_of_users(&self) -> Result<()> {
-        // No mode or list restricts a confined host, so one tenant's chmod costs the others nothing.
+        // No mode or list restricts a confined host, so a tenant's chmod costs others nothing.
         self.recall_from_users(|user| ConfinedHost::of(user).is_none(), LeaseTable::renew)
     }
 
