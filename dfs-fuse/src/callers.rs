@@ -10,10 +10,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use fuser::Request;
 
+pub(crate) use crate::processes::UNSEEN;
 use crate::processes::field;
-
-/// Any of the threads that this process cannot look at.
-pub(crate) const UNSEEN: u32 = 0;
 
 /// A process serves one mount.
 static ARE_VISIBLE: AtomicBool = AtomicBool::new(true);

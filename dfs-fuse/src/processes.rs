@@ -6,7 +6,8 @@ use std::time::Duration;
 use dfs_common::InodeId;
 use tokio::time::Instant;
 
-use crate::callers::UNSEEN;
+/// Any of the threads that this process cannot look at.
+pub(crate) const UNSEEN: u32 = 0;
 
 /// A thread that has run for this long is past the few steps that follow a request or an answer.
 const STEPS_NS: u64 = 200_000;

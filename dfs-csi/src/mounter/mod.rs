@@ -202,7 +202,7 @@ impl Mounter {
             let ((sender, started), this, name) = (watch::channel(None), Arc::clone(self), name.clone());
             tokio::spawn(async move {
                 let _entry = Entry(&this, &name);
-                process::supervise(&this, &name, &sender).await;
+                this.keep_mounted(&name, &sender).await;
             });
             started
         };

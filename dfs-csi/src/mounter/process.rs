@@ -24,48 +24,50 @@ const PAUSE_MAX: Duration = Duration::from_secs(10);
 
 type Started = watch::Sender<Option<Answer<()>>>;
 
-/// Returns when the volume is no longer mounted, or a stopping mounter's process has ended.
-pub(super) async fn supervise(mounter: &Mounter, name: &Name, started: &Started) {
-    let mount_point = mounter.options.directory.mount_point(name);
-    let is_mounted = || dfs_fuse::mounts::mounted_on(&mount_point).is_ok_and(|it| it.is_some());
-    if !is_mounted()
-        && let Err(refusal) = credentials::prepare(mounter, name).await
-    {
-        started.send_replace(Some(Err(refusal)));
-        return;
-    }
-    let mut pause = PAUSE_MIN;
-    while !mounter.stop.is_cancelled() {
-        let began = Instant::now();
-        started.send_replace(None);
-        let ended = run(mounter, name, started)
-            .await
-            .unwrap_or_else(|error| Err(error.to_string()));
-        if let Err(why) = ended {
-            tracing::warn!(volume = %name, "the volume's mount process has failed: {why}");
-            started.send_replace(Some(Err(
-                Code::Unavailable.because(format!("cannot mount {name}: {why}"))
-            )));
-            if is_mounted()
-                && credentials::are_inherited(mounter, name)
-                && let Err(refusal) = credentials::prepare(mounter, name).await
-            {
-                tracing::warn!(volume = %name, "the volume has no new certificate: {}", refusal.message);
-            }
-        }
-        if !is_mounted() {
-            if let Some(cache) = &mounter.cache {
-                let cache = cache.join(name.to_string());
-                let _ = tokio::task::spawn_blocking(|| std::fs::remove_dir_all(cache)).await;
-            }
+impl Mounter {
+    /// Returns when the volume is no longer mounted, or a stopping mounter's process has ended.
+    pub(super) async fn keep_mounted(&self, name: &Name, started: &Started) {
+        let mount_point = self.options.directory.mount_point(name);
+        let is_mounted = || dfs_fuse::mounts::mounted_on(&mount_point).is_ok_and(|it| it.is_some());
+        if !is_mounted()
+            && let Err(refusal) = credentials::prepare(self, name).await
+        {
+            started.send_replace(Some(Err(refusal)));
             return;
         }
-        pause = if began.elapsed() > PAUSE_MAX {
-            PAUSE_MIN
-        } else {
-            (2 * pause).min(PAUSE_MAX)
-        };
-        mounter.stop.run_until_cancelled(sleep(pause)).await;
+        let mut pause = PAUSE_MIN;
+        while !self.stop.is_cancelled() {
+            let began = Instant::now();
+            started.send_replace(None);
+            let ended = run(self, name, started)
+                .await
+                .unwrap_or_else(|error| Err(error.to_string()));
+            if let Err(why) = ended {
+                tracing::warn!(volume = %name, "the volume's mount process has failed: {why}");
+                started.send_replace(Some(Err(
+                    Code::Unavailable.because(format!("cannot mount {name}: {why}"))
+                )));
+                if is_mounted()
+                    && credentials::are_inherited(self, name)
+                    && let Err(refusal) = credentials::prepare(self, name).await
+                {
+                    tracing::warn!(volume = %name, "the volume has no new certificate: {}", refusal.message);
+                }
+            }
+            if !is_mounted() {
+                if let Some(cache) = &self.cache {
+                    let cache = cache.join(name.to_string());
+                    let _ = tokio::task::spawn_blocking(|| std::fs::remove_dir_all(cache)).await;
+                }
+                return;
+            }
+            pause = if began.elapsed() > PAUSE_MAX {
+                PAUSE_MIN
+            } else {
+                (2 * pause).min(PAUSE_MAX)
+            };
+            self.stop.run_until_cancelled(sleep(pause)).await;
+        }
     }
 }
 

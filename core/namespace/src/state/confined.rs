@@ -1,27 +1,11 @@
 //! Sessions of hosts that are confined to a volume.
 
-use dfs_common::actor::Actor;
-use dfs_common::confined::ConfinedHost;
 use dfs_common::{Timestamp, UserId};
 
 use super::applier::Applier;
-use super::refusal::Refusal;
 use super::users;
 use crate::command::Outcome;
-use crate::obstacle::OpResult;
-use crate::release::has_protocol_37;
-use crate::store::{Rows, Store, StoreError};
-use crate::volumes;
-
-/// # Errors
-/// If its volume is gone.
-pub(super) fn actor<R: Rows + ?Sized>(rows: &R, host: ConfinedHost) -> OpResult<Actor> {
-    if !has_protocol_37(rows)? {
-        return Err(Refusal::NoNumber(host.id()).into());
-    }
-    let volume = volumes::existing(rows, host.volume())?;
-    Ok(host.actor(volume.ok_or(Refusal::VolumeRemoved(host.volume()))?.root))
-}
+use crate::store::{Store, StoreError};
 
 impl<S: Store> Applier<'_, S> {
     pub(super) fn open_confined_session(

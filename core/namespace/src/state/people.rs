@@ -3,13 +3,16 @@
 use std::collections::BTreeSet;
 
 use dfs_common::actor::Actor;
+use dfs_common::confined::ConfinedHost;
 use dfs_common::{InodeId, Principal, PrincipalKind, PrincipalName, Roster, Standing, User, UserId};
 use serde::{Deserialize, Serialize};
 
 use super::refusal::Refusal;
 use crate::name_hash::NameHash;
 use crate::obstacle::OpResult;
+use crate::release::has_protocol_37;
 use crate::store::{self, Rows, StoreError, keys};
+use crate::volumes;
 
 /// The group of a user whose own group is disabled: `nogroup`.
 const NO_GROUP: u32 = 65_534;
@@ -123,4 +126,14 @@ pub(super) fn find_caller<R: Rows + ?Sized>(
         return Ok(Some(UserId::ANONYMOUS));
     }
     find_user(rows, hasher, name)
+}
+
+/// # Errors
+/// If its volume is gone.
+pub(super) fn confined<R: Rows + ?Sized>(rows: &R, host: ConfinedHost) -> OpResult<Actor> {
+    if !has_protocol_37(rows)? {
+        return Err(Refusal::NoNumber(host.id()).into());
+    }
+    let volume = volumes::existing(rows, host.volume())?;
+    Ok(host.actor(volume.ok_or(Refusal::VolumeRemoved(host.volume()))?.root))
 }

@@ -6,7 +6,7 @@ use dfs_common::{CertificateIssue, NodeName, UserId};
 
 use super::applier::Applier;
 use super::machine::State;
-use super::people::enabled;
+use super::people::{confined, enabled};
 use super::users::raise_epoch;
 use crate::command::Outcome;
 use crate::obstacle::OpError;
@@ -52,7 +52,7 @@ impl<S: Store> State<S> {
     pub fn issue_of(&self, name: NodeName) -> dfs_common::Result<CertificateIssue> {
         let _cache = self.cache.read();
         let standing = match ConfinedHost::of(name) {
-            Some(host) => Some(super::confined::actor(&self.store, host).map(drop)),
+            Some(host) => Some(confined(&self.store, host).map(drop)),
             None => UserId::of(name).map(|id| enabled(&self.store, id).map(drop)),
         };
         match standing {

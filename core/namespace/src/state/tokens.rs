@@ -12,7 +12,7 @@ use dfs_common::{
 };
 
 use super::machine::State;
-use super::people::{acting, enabled, find_user, profile};
+use super::people::{acting, confined, enabled, find_user, profile};
 use super::refusal::Refusal;
 use super::rows::{PAGE_ROWS, SessionRow};
 use super::token_index::{self, FOR_EVER};
@@ -104,7 +104,7 @@ pub(super) fn actor<R: Rows + ?Sized>(rows: &R, session: &SessionRow) -> OpResul
 pub(super) fn actor_of<R: Rows + ?Sized>(rows: &R, reader: Reader) -> OpResult<Option<(UserId, Actor)>> {
     let Some(holder) = reader.user else { return Ok(None) };
     if let Some(host) = ConfinedHost::of(holder).filter(|_| reader.token.is_none()) {
-        return Ok(Some((holder, super::confined::actor(rows, host)?)));
+        return Ok(Some((holder, confined(rows, host)?)));
     }
     let user = enabled(rows, holder)?;
     let Some(token) = reader.token else {
