@@ -114,6 +114,22 @@ groups:
         annotations:
           summary: "{{ $value }} chains lack a replica"
           description: "Next: start the node that is down. dfs resync status shows the repair."
+      - alert: DfsClassNearlyFull
+        expr: dfs_class_free_ratio < 0.15
+        for: 15m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "A storage class has only {{ $value | humanizePercentage }} of its space free"
+          description: "Writes to it will fail, even if other classes have room. Next: dfs class list."
+      - alert: DfsTieringStalled
+        expr: dfs_tiering_stalled > 0
+        for: 2h
+        labels:
+          severity: ticket
+        annotations:
+          summary: "Files are not moved as the tiering rules say"
+          description: "Next: dfs tier status says whether a mover runs, and shows its last error."
       - alert: DfsDataLost
         expr: dfs_storage_damage_lost > 0
         labels:

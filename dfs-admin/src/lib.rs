@@ -27,6 +27,7 @@ pub mod principals;
 pub mod report;
 pub mod snapshot;
 pub mod table;
+pub mod tiering;
 
 pub use admin::Admin;
 pub use messages::{Empty, NewToken, PathRequest, Receipt};

@@ -71,3 +71,15 @@ pub(crate) fn group_name(roster: &Roster, gid: u32) -> Option<String> {
     let found = roster.present_groups().find(|(_, group)| group.gid == gid);
     found.map(|(name, _)| name.to_string())
 }
+
+/// A storage class, or `any`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ClassChoice(pub Option<dfs_common::ClassName>);
+
+impl FromStr for ClassChoice {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Self, Error> {
+        dfs_common::ClassName::or_any(text).map(Self)
+    }
+}

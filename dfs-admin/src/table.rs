@@ -78,6 +78,10 @@ use crate::snapshot::changes::{HoldRequest, NewSnapshot, ScheduleRequest, Snapsh
 use crate::snapshot::listing::{ChangeView, DiffRequest, SnapshotFilter, SnapshotList};
 use crate::snapshot::located::NamedArgs;
 use crate::snapshot::restore::SnapshotRestoration;
+use crate::tiering::classes::{ClassAssignment, ClassView};
+use crate::tiering::moves::MoveRequest;
+use crate::tiering::rules::{RuleRemoval, RuleRequest, RuleView, TierLimit, TieringView};
+use crate::tiering::{self, PassView};
 use crate::{audit, backup, cluster, keys, machine, members, namespace, observe, planner, principals, snapshot};
 
 pub type Method<R, A> = for<'a> fn(&'a Admin, &'a R) -> LocalBoxFuture<'a, Outcome<A>>;
@@ -245,6 +249,24 @@ operations! {
         quota_list(QuotaFilter) -> Vec<QuotaView> = namespace::quota::list();
     "quota set": Change, Admins;
         quota_set(QuotaRequest) -> Receipt = namespace::quota::set();
+    "class list": Read, Hosts, ["class"];
+        class_list(Empty) -> Vec<ClassView> = tiering::classes::list();
+    "class assign": Change, Admins;
+        class_assign(ClassAssignment) -> Receipt = tiering::classes::assign();
+    "tier add": Change, Admins;
+        tier_add(RuleRequest) -> Receipt = tiering::rules::add();
+    "tier list": Read, Hosts, ["path", "after_seconds"];
+        tier_list(Empty) -> Vec<RuleView> = tiering::rules::list();
+    "tier remove": Change, Admins;
+        tier_remove(RuleRemoval) -> Receipt = tiering::rules::remove();
+    "tier limit": Change, Admins;
+        tier_limit(TierLimit) -> Receipt = tiering::rules::limit();
+    "tier status": Read, Hosts;
+        tier_status(Empty) -> TieringView = tiering::rules::status();
+    "tier move": Job, Hosts;
+        tier_move(MoveRequest) -> PassView = tiering::moves::at_once();
+    "tier apply": Job, Hosts;
+        tier_apply(Empty) -> PassView = tiering::moves::apply();
     "policy get": Read, Members;
         policy_get(PathRequest) -> PolicyView = namespace::policy::get();
     "policy set": Job, Members;

@@ -73,8 +73,10 @@ impl Changes {
             changes.include_all();
             return Ok(changes);
         };
-        let (numbered, others): (Vec<DataId>, Vec<DataId>) =
+        let (numbered, mut others): (Vec<DataId>, Vec<DataId>) =
             written.iter().partition(|data| **data == DataId::numbered(data.number));
+        // A file that has moved to another tier has the number of its copy.
+        others.extend(numbered.iter().filter(|data| InodeId(data.number) < base.next_inode));
         let owners = cluster.admin.data_owners(&others).await?.into_values();
         let owners = numbered.iter().map(|data| InodeId(data.number)).chain(owners);
         let unreported: Vec<InodeId> = owners

@@ -332,7 +332,11 @@ impl Cluster {
                 indexes.extend(bytes.start / PIECE_BYTES..bytes.end.min(length).div_ceil(PIECE_BYTES));
             }
         };
-        if length <= PIECE_BYTES {
+        // A file that has only moved to another tier is not sent again, however small it is.
+        let may_have_moved = since
+            .as_ref()
+            .is_some_and(|it| it.later.file.as_ref().is_some_and(|it| it.origin.is_some()));
+        if length <= PIECE_BYTES && !may_have_moved {
             add(0..length);
             return Ok(indexes);
         }

@@ -20,6 +20,7 @@ pub(crate) mod scrub;
 pub(crate) mod servers;
 pub(crate) mod sla;
 pub(crate) mod snapshot;
+pub(crate) mod tiering;
 pub(crate) mod traces;
 pub(crate) mod txn;
 pub(crate) mod upgrade;
@@ -180,6 +181,12 @@ pub(crate) enum Verb {
     /// Removals of whole trees by the cluster: start, list, cancel
     #[command(subcommand)]
     Removal(volumes::RemovalVerb),
+    /// Storage classes of disks, such as ssd and hdd: list, assign
+    #[command(subcommand)]
+    Class(tiering::ClassVerb),
+    /// Move files between classes, and erasure-code them: by rules, or at once
+    #[command(subcommand)]
+    Tier(tiering::TierVerb),
     /// Leases on a file or directory: list the mounts that may use it without asking
     #[command(subcommand)]
     Lease(LeaseVerb),

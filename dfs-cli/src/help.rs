@@ -49,6 +49,8 @@ const GROUPS: &[(&str, &[&str])] = &[
             "volume",
             "quota",
             "policy",
+            "class",
+            "tier",
             "trash",
             "removal",
             "clone",

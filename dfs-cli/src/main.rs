@@ -33,6 +33,7 @@ mod program;
 mod reference;
 mod sla;
 mod snapshot;
+mod tiering;
 mod txn;
 mod upgrade;
 mod web;
@@ -112,6 +113,8 @@ fn command(cli: &Cli) -> Outcome {
         Verb::Session(verb) => session::run(verb),
         Verb::Upgrade(verb) => upgrade::run(verb),
         Verb::Removal(verb) => volume::removal(verb),
+        Verb::Class(verb) => tiering::class(verb),
+        Verb::Tier(verb) => tiering::tier(verb),
         Verb::Trash(verb) => trash::run(verb),
         Verb::Lease(verb) => lease::run(verb),
         Verb::Lock(verb) => lock::run(verb),

@@ -12,6 +12,7 @@ mod confirmation;
 mod delivery;
 mod members;
 mod reason;
+pub(crate) mod shards;
 mod signing;
 mod turns;
 mod wallet;
@@ -112,7 +113,11 @@ impl StoredData {
             inode,
             data: layer.base.data,
             layout: layer.layout,
-            snapshot: Some(layer.base.snapshot.slot()),
+            snapshot: if layer.base.is_cold() {
+                None
+            } else {
+                Some(layer.base.snapshot.slot())
+            },
         }
     }
 }

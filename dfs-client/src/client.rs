@@ -19,6 +19,7 @@ mod reopening;
 mod resuming;
 mod snapshots;
 mod syncs;
+mod tiers;
 mod xattrs;
 
 use std::sync::{Arc, Weak};

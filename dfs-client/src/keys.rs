@@ -229,7 +229,7 @@ impl Keys {
         attributes: &Attributes,
         file: &FileAttributes,
     ) -> Result<Option<Arc<BlockCipher>>> {
-        if let Some((known, cipher)) = self.ciphers.lock().get(&(attributes.volume, file.data))
+        if let Some((known, cipher)) = self.ciphers.lock().get(&(attributes.volume, file.identity()))
             && *known == file.key
         {
             return Ok(Some(Arc::clone(cipher)));
@@ -244,7 +244,7 @@ impl Keys {
         file: &FileAttributes,
         key: &WrappedKey,
     ) -> Result<Option<Arc<BlockCipher>>> {
-        let (inode, volume, data) = (attributes.inode, attributes.volume, file.data);
+        let (inode, volume, data) = (attributes.inode, attributes.volume, file.identity());
         if key.bytes.is_empty() {
             return Err(Reason::Shredded(inode).into());
         }
@@ -311,7 +311,7 @@ impl Keys {
         for &Attributes { volume, inode, .. } in [old, directory] {
             self.prepare(KeyClaim { session, volume, inode }, deadline).await?;
         }
-        let binding = self.binding(old.volume, file.data);
+        let binding = self.binding(old.volume, file.identity());
         Ok(self.known.lock().ring.rewrap(binding, &file.key, directory.volume)?)
     }
 

@@ -83,6 +83,7 @@ mod refusals;
 mod routing;
 #[doc(hidden)]
 pub mod staged;
+pub mod tiering;
 pub mod verify;
 
 pub use admin::AdminClient;

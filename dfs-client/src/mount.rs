@@ -352,8 +352,7 @@ impl Mount {
                 let file = Arc::new(FileState {
                     volume: attributes.volume,
                     inode,
-                    data: data.data,
-                    layout: data.layout,
+                    body: Mutex::new((data.data, data.layout)),
                     read_level: self.bounds.read_level.unwrap_or(attributes.policy.read),
                     write_level: self.bounds.write_level.unwrap_or(attributes.policy.write),
                     cipher,
@@ -379,6 +378,9 @@ impl Mount {
                 inner.open_again(attributes)
             };
             drop(inner);
+            if !is_new {
+                file.follow();
+            }
             Ok((file, keep))
         })
     }

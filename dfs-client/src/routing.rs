@@ -77,6 +77,22 @@ impl RoutingCache {
         });
     }
 
+    /// The chain of a chunk with this layout.
+    pub(crate) async fn chain_of(
+        &self,
+        layout: dfs_common::Layout,
+        index: dfs_common::ChunkIndex,
+        deadline: Instant,
+    ) -> dfs_common::Result<dfs_common::ChainId> {
+        let find = |routing: &RoutingTable| layout.chain_of(routing.tables.get(&layout.table)?, index);
+        match find(&self.current()) {
+            Some(chain) => Ok(chain),
+            None => {
+                find(&*self.with_table(layout.table, deadline).await?).ok_or(dfs_common::ErrorCode::StaleEpoch.into())
+            }
+        }
+    }
+
     /// A routing table that has this chain table. A file may be newer than this mount's copy.
     pub(crate) async fn with_table(
         &self,

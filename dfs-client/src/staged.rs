@@ -111,7 +111,7 @@ impl Staged {
         let client = opened.0.clone();
         let (mount, file) = (client.mount(), attributes.file.clone().ok_or(ErrorCode::IsDirectory)?);
         file.layout.check()?;
-        if file.placement.is_in_metadata() {
+        if file.placement.is_read_only() {
             return Err(ErrorCode::NotSupported.into());
         }
         let (session, versions) = (mount.session.id(), file.versions.sum());

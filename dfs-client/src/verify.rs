@@ -4,6 +4,8 @@
 //! `chain verify` compares replicas without a key. This check also finds what checksums cannot: a
 //! block that was sealed for another place or with another key.
 
+mod cold;
+
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -157,6 +159,7 @@ impl AdminClient {
                 })
                 .await?;
         }
+        places.retain(|_| file.placement != Placement::Cold);
         self.verify_data(
             StoredData::own(attributes.inode, file.data, file.layout),
             &cipher,
@@ -165,6 +168,9 @@ impl AdminClient {
         )
         .await?;
         for (layer, visible) in file.layers.visible() {
+            if layer.base.is_cold() {
+                return self.verify_cold((layer, &visible), &cipher, report).await;
+            }
             cipher = Arc::new(cipher.open_base(layer.base.data, &layer.key)?);
             let source = FileAttributes {
                 layout: layer.layout,

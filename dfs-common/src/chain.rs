@@ -1,17 +1,20 @@
 //! Chains, nodes and the routing table: replicated state that every process reads and only the
 //! metadata group changes.
 
+mod stored;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
+use crate::class::{Classes, Tier};
 use crate::id::{
     CertificateIssue, ChainId, ChainTableId, Epoch, Incarnation, MetaId, NodeName, Role, RoutingVersion, StorageId,
     StoreId,
 };
-use crate::level::{Level, QUORUM, REPLICATION_TARGET};
+use crate::level::{Level, QUORUM};
 use crate::location::Location;
 use crate::planted::{self, Bug};
 use crate::timing::Timing;
@@ -128,9 +131,9 @@ impl ChainInfo {
     #[must_use]
     pub fn condition(&self) -> ChainCondition {
         let serving = self.serving().count();
-        if serving < Level::Quorum.min_in_sync() {
+        if serving < self.id.min_in_sync(Level::Quorum) {
             ChainCondition::Failed
-        } else if serving < REPLICATION_TARGET.min(self.members.len()) {
+        } else if serving < self.id.copies().min(self.members.len()) {
             ChainCondition::Degraded
         } else {
             ChainCondition::Full
@@ -220,6 +223,13 @@ pub struct ChainTable {
     pub chains: Vec<ChainId>,
 }
 
+impl ChainTable {
+    /// Whether its chains keep shards.
+    pub fn is_coded(&self) -> bool {
+        self.chains.first().is_some_and(|chain| chain.is_shard())
+    }
+}
+
 /// What an administrator wants a storage node to do.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -252,13 +262,13 @@ pub struct NodeInfo {
 
 /// Everything that a client or a storage node needs to find data. Only the metadata group changes
 /// it.
-#[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Default)]
 pub struct RoutingTable {
     pub version: RoutingVersion,
     pub nodes: BTreeMap<StorageId, NodeInfo>,
     pub chains: BTreeMap<ChainId, ChainInfo>,
     pub tables: BTreeMap<ChainTableId, ChainTable>,
-    /// The table that new files use. `None` until enough storage nodes have joined.
+    /// The table that new files without a class use. `None` until enough storage nodes have joined.
     pub default_table: Option<ChainTableId>,
     /// Addresses of the metadata servers. The server that sends the table fills them in from its
     /// configuration, except for the servers in `moved`.
@@ -273,6 +283,7 @@ pub struct RoutingTable {
     /// Where the servers of all roles stand, as far as they have reported.
     pub locations: BTreeMap<NodeName, Location>,
     pub timing: Timing,
+    pub classes: Classes,
 }
 
 /// Address of a metadata server, and which machine may act as that server.
@@ -304,6 +315,26 @@ impl RoutingTable {
     pub fn host_names(&self) -> impl Iterator<Item = (NodeName, String)> + '_ {
         let servers = self.locations.iter().filter(|(name, _)| name.role != Role::Storage);
         servers.filter_map(|(&name, location)| Some((name, location.host.clone()?)))
+    }
+
+    /// The table that new data of this tier uses.
+    pub fn table_for(&self, tier: Tier) -> Option<ChainTableId> {
+        if tier == Tier::default() {
+            return self.default_table;
+        }
+        let mut tables = self.classes.tables.iter();
+        tables.rfind(|&(_, &other)| other == tier).map(|(&table, _)| table)
+    }
+
+    /// The table of a new file in a directory with this class. Inodes can bring a class from
+    /// another cluster, so one without a table counts as none.
+    pub fn table_for_new(&self, class: Option<crate::ClassName>) -> Option<ChainTableId> {
+        self.table_for(Tier::replicas(class)).or(self.default_table)
+    }
+
+    pub fn tier_of(&self, chain: ChainId) -> Tier {
+        self.table_of(chain)
+            .map_or_default(|table| self.classes.tier_of(table.id))
     }
 
     #[must_use]

@@ -36,6 +36,20 @@ pub struct BaseId {
     pub snapshot: SnapshotId,
 }
 
+impl BaseId {
+    /// A *cold base* is erasure-coded data. It never changes, so it needs no snapshot.
+    pub const fn cold(data: DataId) -> Self {
+        Self {
+            data,
+            snapshot: SnapshotId(0),
+        }
+    }
+
+    pub const fn is_cold(self) -> bool {
+        self.snapshot.0 == 0
+    }
+}
+
 /// Whether a file may have ranges that were never written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Holes {
@@ -52,7 +66,8 @@ pub struct Layer {
     /// In this layer and those below it together.
     pub holes: Holes,
     /// The key of the base, wrapped with that of the file or layer above. So a rotation has only
-    /// the file's own key to wrap again.
+    /// the file's own key to wrap again. A cold base has none, since it is sealed like the one
+    /// above.
     pub key: WrappedKey,
     /// Where the file or layer above shows this one, unless it has the block itself.
     pub ranges: ByteRanges,
@@ -76,6 +91,11 @@ impl Layers {
 
     pub fn bases(&self) -> impl Iterator<Item = BaseId> {
         self.0.iter().map(|layer| layer.base)
+    }
+
+    /// Only the last layer can be cold, since a file is encoded whole.
+    pub fn cold(&self) -> Option<&Layer> {
+        self.0.last().filter(|layer| layer.base.is_cold())
     }
 
     /// Each layer with the bytes at which the file can show it.
@@ -137,6 +157,8 @@ pub struct Backing {
     pub holes: Holes,
     pub layers: Layers,
     pub placement: Placement,
+    /// The data id that a file had before its first move to another tier.
+    pub origin: Option<DataId>,
 }
 
 /// Up to metadata format 21, the byte of flags was a `bool` for the holes.
@@ -146,27 +168,48 @@ const HAS_LAYERS: u8 = 2;
 const INLINE: u8 = 4;
 const MOVING: u8 = 8;
 
+const LEAVING: u8 = 16;
+const COLD: u8 = 32;
+const DETACHED: u8 = LEAVING | COLD;
+const HAS_ORIGIN: u8 = 64;
+
 /// A [`Backing`] whose parts are elsewhere.
-pub(crate) struct BackingRef<'a>(pub(crate) Holes, pub(crate) &'a Layers, pub(crate) Placement);
+pub(crate) struct BackingRef<'a> {
+    pub(crate) holes: Holes,
+    pub(crate) layers: &'a Layers,
+    pub(crate) placement: Placement,
+    pub(crate) origin: Option<DataId>,
+}
 
 impl Serialize for BackingRef<'_> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let flags = match (self.2, self.0) {
-            (Placement::Inline, _) => return (INLINE,).serialize(to),
-            (Placement::Moving, _) => return (MOVING,).serialize(to),
-            (Placement::Chains, Holes::Possible) => HAS_HOLES,
-            (Placement::Chains, Holes::None) => 0,
+        let placement = match self.placement {
+            Placement::Inline => return (INLINE,).serialize(to),
+            Placement::Moving => return (MOVING,).serialize(to),
+            Placement::Chains => 0,
+            Placement::Leaving => LEAVING,
+            Placement::Cold => COLD,
+            Placement::Detached => DETACHED,
         };
-        if self.1.is_empty() {
-            return (flags,).serialize(to);
+        let flags = placement | (u8::from(self.holes == Holes::Possible) * HAS_HOLES);
+        match (self.layers.is_empty(), self.origin) {
+            (true, None) => (flags,).serialize(to),
+            (false, None) => (flags | HAS_LAYERS, self.layers).serialize(to),
+            (true, Some(origin)) => (flags | HAS_ORIGIN, origin).serialize(to),
+            (false, Some(origin)) => (flags | HAS_LAYERS | HAS_ORIGIN, self.layers, origin).serialize(to),
         }
-        (flags | HAS_LAYERS, self.1).serialize(to)
     }
 }
 
 impl Serialize for Backing {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        BackingRef(self.holes, &self.layers, self.placement).serialize(to)
+        let parts = BackingRef {
+            holes: self.holes,
+            layers: &self.layers,
+            placement: self.placement,
+            origin: self.origin,
+        };
+        parts.serialize(to)
     }
 }
 
@@ -182,10 +225,13 @@ impl<'de> Visitor<'de> for Flagged {
     fn visit_seq<A: SeqAccess<'de>>(self, mut parts: A) -> Result<Backing, A::Error> {
         let invalid = || de::Error::custom("the flags or layers of a file are invalid");
         let flags = parts.next_element::<u8>()?.ok_or_else(invalid)?;
-        let placement = match flags {
-            INLINE => Placement::Inline,
-            MOVING => Placement::Moving,
-            _ if flags <= HAS_HOLES | HAS_LAYERS => Placement::Chains,
+        let placement = match (flags, flags & !(HAS_HOLES | HAS_LAYERS | HAS_ORIGIN)) {
+            (INLINE, _) => Placement::Inline,
+            (MOVING, _) => Placement::Moving,
+            (_, 0) => Placement::Chains,
+            (_, LEAVING) => Placement::Leaving,
+            (_, COLD) => Placement::Cold,
+            (_, DETACHED) => Placement::Detached,
             _ => return Err(invalid()),
         };
         let mut backing = Backing {
@@ -199,12 +245,15 @@ impl<'de> Visitor<'de> for Flagged {
             let is_valid = |layers: &Layers| (1..=LAYERS_MAX).contains(&layers.0.len());
             backing.layers = parts.next_element()?.filter(is_valid).ok_or_else(invalid)?;
         }
+        if flags & HAS_ORIGIN != 0 {
+            backing.origin = Some(parts.next_element()?.ok_or_else(invalid)?);
+        }
         Ok(backing)
     }
 }
 
 impl<'de> Deserialize<'de> for Backing {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        from.deserialize_tuple(2, Flagged)
+        from.deserialize_tuple(3, Flagged)
     }
 }

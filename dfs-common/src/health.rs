@@ -84,6 +84,8 @@ codes! {
     UpgradeOpen = "UPGRADE_OPEN",
     MetaFrozen = "META_FROZEN",
     LimitNear = "LIMIT_NEAR",
+    ClassShort = "CLASS_SHORT",
+    TieringStalled = "TIERING_STALLED",
 }
 
 impl fmt::Display for HealthCode {

@@ -182,6 +182,15 @@ impl DataId {
     pub const fn to_bytes(self) -> [u8; 16] {
         ((self.number as u128) << 64 | self.origin.0 as u128).to_le_bytes()
     }
+
+    #[must_use]
+    pub const fn from_bytes(bytes: [u8; 16]) -> Self {
+        let both = u128::from_le_bytes(bytes);
+        Self {
+            origin: SessionId(both as u64),
+            number: (both >> 64) as u64,
+        }
+    }
 }
 
 impl fmt::Debug for DataId {

@@ -15,7 +15,7 @@ use crate::wire::file_key::WrappedKey;
 pub const INLINE_DEFAULT_BYTES: u32 = 1 << 10;
 pub const INLINE_MAX_BYTES: u32 = BLOCK_SIZE_BYTES as u32;
 
-/// Where the content of a regular file is. It changes only in this order.
+/// Where the content of a regular file is. The first three change only in this order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Placement {
     /// In its row. No chain has anything of it, so its purge asks none.
@@ -24,11 +24,23 @@ pub enum Placement {
     Moving,
     #[default]
     Chains,
+    /// On its chains, and being copied to another tier.
+    Leaving,
+    /// All in its cold base, so a reader need not ask its own chains.
+    Cold,
+    /// The inode is no file. It has the copy of a file that moves, or data to be purged, and counts
+    /// towards no quota.
+    Detached,
 }
 
 impl Placement {
     #[must_use]
     pub const fn is_in_metadata(self) -> bool {
+        matches!(self, Self::Inline | Self::Moving)
+    }
+
+    /// Whether a mount must have the group change it to `Chains` before anything writes.
+    pub const fn is_read_only(self) -> bool {
         !matches!(self, Self::Chains)
     }
 }

@@ -4,6 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::chain::{ChainTable, RoutingTable};
+use crate::erasure::SHARDS;
 use crate::error::{Error, ErrorCode};
 use crate::id::{BlockIndex, ChainId, ChainTableId, ChunkId, ChunkIndex, DataId};
 use crate::units::{BLOCK_SIZE_BYTES, DEFAULT_CHUNK_SIZE_BYTES, MAX_CHUNK_SIZE_BYTES};
@@ -15,7 +16,10 @@ pub const FIRST_TABLE: ChainTableId = ChainTableId(1);
 /// each chain that the file may be on, so their cost must not grow with the cluster.
 pub const STRIPE_WIDTH: u64 = 16;
 
-/// Layout of one file. It is stored in the inode and never changes.
+/// The same for the erasure sets of a cold base.
+const CODED_WIDTH: u64 = 8;
+
+/// Layout of one file. It is stored in the inode, and changes only with the data id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Layout {
     /// A power of two between one block and [`MAX_CHUNK_SIZE_BYTES`].
@@ -98,7 +102,8 @@ impl Layout {
         BlockIndex((offset_bytes % self.chunk_size_bytes as u64 / BLOCK_SIZE_BYTES as u64) as u32)
     }
 
-    /// The chain of a chunk. `None` if the table is empty, which no committed table is.
+    /// The chain of a chunk, or of a shard. `None` if the table is empty, which no committed table
+    /// is.
     #[must_use]
     pub fn chain_of(&self, table: &ChainTable, index: ChunkIndex) -> Option<ChainId> {
         let (seed, index) = (u64::from(self.seed), u64::from(index.0));
@@ -106,6 +111,10 @@ impl Layout {
         // row begin on every one of them, and keeps their stripes apart.
         let at = match table.id {
             FIRST_TABLE => seed + index,
+            _ if table.is_coded() => {
+                let (chunk, shard) = (index / SHARDS as u64, index % SHARDS as u64);
+                (seed * (CODED_WIDTH + 1) + chunk % CODED_WIDTH) * SHARDS as u64 + shard
+            }
             _ => seed * (STRIPE_WIDTH + 1) + index % STRIPE_WIDTH,
         };
         let at = at.checked_rem(table.chains.len() as u64)?;
@@ -116,6 +125,7 @@ impl Layout {
     pub fn chains<'a>(&self, table: &'a ChainTable) -> impl Iterator<Item = ChainId> + use<'a> {
         let width = match table.id {
             FIRST_TABLE => table.chains.len(),
+            _ if table.is_coded() => table.chains.len().min(CODED_WIDTH as usize * SHARDS),
             _ => table.chains.len().min(STRIPE_WIDTH as usize),
         };
         let layout = *self;

@@ -11,12 +11,14 @@ pub mod actor;
 pub mod backoff;
 pub mod cause;
 pub mod chain;
+pub mod class;
 pub mod clone;
 pub mod codec;
 pub mod config;
 pub mod confined;
 pub mod conflict;
 pub mod cut;
+pub mod erasure;
 pub mod errno;
 pub mod error;
 pub mod format;
@@ -55,6 +57,7 @@ pub use cause::Cause;
 pub use chain::{
     ChainCondition, ChainInfo, ChainMember, ChainTable, Duty, MemberState, MetaPlace, NodeInfo, Rest, RoutingTable,
 };
+pub use class::{ClassName, Classes, Scheme, Tier};
 pub use conflict::{Conflict, ConflictId, ConflictState, Divergence, Resolution, Settlement, Verdict};
 pub use cut::{CutEpoch, CutKind, CutsSince, LastCuts, Uncut};
 pub use errno::{DiskCall, Meaning, Scarce};

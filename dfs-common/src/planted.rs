@@ -138,6 +138,16 @@ bugs! {
         MoveUnannounced = "a purge skips the chain of a file that has begun to move";
         MovedRowKept = "a reader that opened the file before its move still gets the row";
     }
+    /// Bugs in moves between tiers, and in erasure coding.
+    TIERING {
+        SwappedEarly = "a file is swapped before its copy is durable and read back";
+        ShardsMisordered = "the two parity shards are stored in each other's place";
+        MissingShardIsHole = "a missing shard is read as zeros";
+        WritersUnasked = "a file is swapped while a mount has it open for writing";
+        LeavingUnnoticed = "a file is opened for writing without ending its move";
+        RebuiltEarly = "a new member of a shard chain serves before it has its shards";
+    }
+
     /// Bugs in backups, restores and standbys.
     COPIES {
         BaseOfOtherCluster = "a standby compares the inode numbers of two clusters";

@@ -3,12 +3,15 @@
 //! A new file inherits its directory's policy. Users read and set it through extended attributes,
 //! with `dfs policy`, or for a whole mount. This module parses all three.
 
+mod stored;
+
 use std::borrow::Cow;
 use std::str::FromStr;
 
 use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
+use crate::class::ClassName;
 use crate::error::{Error, ErrorCode, Reason};
 use crate::level::Level;
 use crate::trash::TrashTime;
@@ -16,6 +19,9 @@ use crate::trash::TrashTime;
 /// Prefix of the extended attributes that represent the policy. They are not listed, so that a
 /// copied file takes the policy of its new directory.
 pub const ATTRIBUTE_PREFIX: &str = "user.dfs.";
+
+/// Of a directory: the class of its new files. Of a regular file: the class that it is on.
+pub const CLASS_ATTRIBUTE: &str = "user.dfs.class";
 
 /// Reading this extended attribute, of any file on a mount, first makes everything written through
 /// the mount durable. It is never listed.
@@ -52,22 +58,27 @@ impl FromStr for ConflictPolicy {
 }
 
 /// Levels and conflict policy of a file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[serde(from = "stored::StoredPolicy", into = "stored::StoredPolicy")]
 pub struct Policy {
     pub read: Level,
     pub write: Level,
     pub conflict: ConflictPolicy,
     /// Of a directory: for what is removed from it.
     pub trash: TrashTime,
+    /// Of a directory: the disks of its new files. `None`: any.
+    pub class: Option<ClassName>,
 }
 
 /// The fields of a policy to set. The others stay as they are.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(from = "stored::StoredChange", into = "stored::StoredChange")]
 pub struct PolicyChange {
     pub read: Option<Level>,
     pub write: Option<Level>,
     pub conflict: Option<ConflictPolicy>,
     pub trash: Option<TrashTime>,
+    pub class: Option<Option<ClassName>>,
 }
 
 /// Combinations of levels, named after their use.
@@ -134,7 +145,17 @@ impl Policy {
             write: change.write.unwrap_or(self.write),
             conflict: change.conflict.unwrap_or(self.conflict),
             trash: change.trash.unwrap_or(self.trash),
+            class: change.class.unwrap_or(self.class),
         }
+    }
+
+    /// What a new inode of this kind inherits. A file's layout tells its class.
+    #[must_use]
+    pub fn for_new(self, kind: crate::wire::namespace::FileKind) -> Self {
+        let class = self
+            .class
+            .filter(|_| kind == crate::wire::namespace::FileKind::Directory);
+        Self { class, ..self }
     }
 
     /// The profile with these levels, if there is one.
@@ -155,6 +176,7 @@ impl Policy {
             Attribute::Write => Ok(self.write.to_string()),
             Attribute::Conflict => Ok(self.conflict.to_string()),
             Attribute::Trash => Ok(self.trash.to_string()),
+            Attribute::Class => Ok(ClassName::text_of(self.class)),
             Attribute::Profile => self
                 .profile()
                 .map(|profile| profile.name().to_owned())
@@ -185,6 +207,7 @@ impl PolicyChange {
             Attribute::Write => change.write = Some(value.parse()?),
             Attribute::Conflict => change.conflict = Some(value.parse()?),
             Attribute::Trash => change.trash = Some(value.parse()?),
+            Attribute::Class => change.class = Some(ClassName::or_any(value)?),
             Attribute::Profile => change = value.parse::<Profile>()?.into(),
         }
         Ok(change)
@@ -203,6 +226,7 @@ impl PolicyChange {
             Attribute::Write => change.write = Some(default.write),
             Attribute::Conflict => change.conflict = Some(default.conflict),
             Attribute::Trash => change.trash = Some(default.trash),
+            Attribute::Class => change.class = Some(None),
             Attribute::Profile => (change.read, change.write) = (Some(default.read), Some(default.write)),
         }
         Ok(change)
@@ -215,6 +239,7 @@ enum Attribute {
     Write,
     Conflict,
     Trash,
+    Class,
     Profile,
 }
 
@@ -225,6 +250,7 @@ impl Attribute {
             Some(b"write_level") => Some(Self::Write),
             Some(b"conflict") => Some(Self::Conflict),
             Some(b"trash") => Some(Self::Trash),
+            Some(b"class") => Some(Self::Class),
             Some(b"profile") => Some(Self::Profile),
             _ => None,
         }
@@ -241,7 +267,7 @@ enum Refusal<'a> {
     NoSuchProfile,
     #[error("the value of a policy is not text")]
     NotText,
-    #[error("attribute {name:?} is none of user.dfs.read_level, .write_level, .conflict, .trash, .profile")]
+    #[error("attribute {name:?} is none of user.dfs.read_level, .write_level, .conflict, .trash, .class, .profile")]
     Attribute { name: Cow<'a, str>, code: ErrorCode },
 }
 

@@ -127,8 +127,9 @@ pub(crate) const PAGES: &[Page] = &[
         ]),
         Section::table("Storage nodes", "status", "/storage", &[
             ("Name", "name", Text), ("State", "state", State), ("Duty", "duty", Text), ("Machine", "machine", Text),
-            ("Address", "address", Text), ("Used", "used_bytes", ShareOf("total_bytes")),
+            ("Class", "class", Text), ("Address", "address", Text), ("Used", "used_bytes", ShareOf("total_bytes")),
         ]).each(&[
+            Action::new("Set class", "class assign {class} {name}").with(&[("Class", "class", "hdd")]),
             Action::new("Begin maintenance", "node maintenance {name}").when(|it| it["duty"] == "active"),
             Action::new("End maintenance", "node maintenance {name} --end").when(|it| it["duty"] == "maintenance"),
             Action::new("Drain", "node drain {name}").when(|it| it["duty"] == "active")
@@ -205,6 +206,17 @@ pub(crate) const PAGES: &[Page] = &[
         Section::table("Removals", "removal list", "", &[
             ("Path", "path", Text), ("State", "state", Text), ("Names removed", "removed_entries", Text), ("Error", "error", Text),
         ]).each(&[Action::new("Cancel", "removal cancel {/path}").when(|it| it["state"] == "running")]),
+        Section::table("Storage classes", "class list", "", &[
+            ("Class", "class", Text), ("Machines", "machines", Count), ("Used", "used_bytes", ShareOf("total_bytes")),
+            ("Free as replicas", "free_bytes", Bytes), ("Free erasure-coded", "free_coded_bytes", Bytes),
+        ]),
+        Section::table("Tiering rules", "tier list", "", &[
+            ("Directory", "path", Text), ("Unchanged for, seconds", "after_seconds", Count), ("To class", "class", Text),
+            ("Scheme", "scheme", Text),
+        ]).each(&[Action::new("Remove rule", "tier remove {/path} --after={after_seconds}s")]).all(&[
+            Action::new("Add a tiering rule", "tier add {/path} --to={class} --after={time}")
+                .with(&[("Directory", "path", "/projects"), ("To class", "class", "hdd"), ("Unchanged for", "time", "30d")]),
+        ]),
     ]).asks(&[SEARCH]).live(),
     Page::new("Data", "quotas", "Quotas", &[
         Section::table("Users and groups", "quota list {/path} --after={quota_after}", "", &[

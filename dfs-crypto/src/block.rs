@@ -10,7 +10,7 @@ use dfs_common::units::{BLOCK_SIZE_BYTES, SEAL_SIZE_BYTES};
 use dfs_common::wire::namespace::WrappedKey;
 use dfs_common::{BlockIndex, ChunkIndex, ClusterId, DataId, VolumeId};
 
-use crate::aead::{Aead, NONCE_SIZE_BYTES};
+use crate::aead::{Aead, KEY_SIZE_BYTES, NONCE_SIZE_BYTES, TAG_SIZE_BYTES};
 use crate::error::{CryptoError, Result};
 use crate::key::{FileKey, KeyBinding};
 use crate::nonce::{NonceRange, NonceSource};
@@ -20,6 +20,8 @@ pub(crate) const KEY_EPOCH: u32 = 0;
 
 /// Cluster 16, data id 16, chunk 4, block 4, key epoch 4; little-endian.
 const AAD_SIZE_BYTES: usize = 44;
+
+const WRAPPED_KEY_BYTES: usize = NONCE_SIZE_BYTES + KEY_SIZE_BYTES + TAG_SIZE_BYTES;
 
 /// Seals and opens the blocks of one file.
 #[derive(derive_more::Debug)]
@@ -59,17 +61,29 @@ impl BlockCipher {
         })
     }
 
-    /// The key of `base`, which only this file's key opens.
-    pub fn wrap_base(&self, base: &Self) -> Result<WrappedKey> {
-        self.key.base_kek().wrap(self.library, base.binding, 0, &base.key)
+    /// The key of `base`, which only this file's key opens. `stored` is the data id under which the
+    /// base lies. If its file has moved, its seals are bound to another, which follows the key.
+    pub fn wrap_base(&self, base: &Self, stored: DataId) -> Result<WrappedKey> {
+        let mut wrapped = self.key.base_kek().wrap(self.library, base.binding, 0, &base.key)?;
+        if base.binding.data != stored {
+            wrapped.bytes.extend(base.binding.data.to_bytes());
+        }
+        Ok(wrapped)
     }
 
     /// The cipher of the base that this file shows.
-    pub fn open_base(&self, data: DataId, wrapped: &WrappedKey) -> Result<Self> {
+    pub fn open_base(&self, stored: DataId, wrapped: &WrappedKey) -> Result<Self> {
+        let (mut data, mut wrapped) = (stored, wrapped.clone());
+        if let Some((key, identity)) = wrapped.bytes.split_last_chunk()
+            && key.len() == WRAPPED_KEY_BYTES
+        {
+            data = DataId::from_bytes(*identity);
+            wrapped.bytes.truncate(WRAPPED_KEY_BYTES);
+        }
         let key = self
             .key
             .base_kek()
-            .unwrap(self.library, KeyBinding { data, ..self.binding }, wrapped)?;
+            .unwrap(self.library, KeyBinding { data, ..self.binding }, &wrapped)?;
         Self::new(self.library, self.binding.cluster, data, &key, KEY_EPOCH)
     }
 

@@ -263,6 +263,14 @@ singles! {
             "Inline files that commits have written while this server led. A repeated request counts again.";
         InlineMoves = "dfs_inline_moves", None, Counter, META,
             "Moves of inline files to storage nodes that clients have finished while this server led.";
+        ShardRebuiltBytes = "dfs_shard_rebuilt_bytes", None, Counter, STORAGE,
+            "Bytes of shards that this node has computed from the rest of their erasure sets.";
+        ShardRepairReadBytes = "dfs_shard_repair_read_bytes", None, Counter, STORAGE,
+            "Bytes that this node has read from other nodes to rebuild shards.";
+        ShardCheckReadBytes = "dfs_shard_check_read_bytes", None, Counter, STORAGE,
+            "Bytes that this node has read from other nodes to check parity.";
+        DecodedReads = "dfs_decoded_reads", None, Counter, MOUNTS,
+            "Reads of erasure-coded data that had to decode a missing or damaged shard.";
     }
 }
 
@@ -308,7 +316,11 @@ singles! {
         ChainsDegraded = "dfs_chains_degraded", None, Gauge, META,
             "Chains with fewer replicas in sync than they should have. Only at the leader.";
         ChainsFailed = "dfs_chains_failed", None, Gauge, META,
-            "Those of them that cannot be written at QUORUM. Only at the leader.";
+            "Those of them that cannot be written at QUORUM, or whose erasure set cannot be read. Only at the leader.";
+        TieringStalled = "dfs_tiering_stalled", None, Gauge, META,
+            "1 if there are tiering rules, and no mover runs or its last pass has failed for some files. Only at the leader.";
+        ClassFreeRatio = "dfs_class_free_ratio", None, Gauge, META,
+            "The free part of the space for files in the fullest class that is in use. Only at the leader.";
         ChainsSyncing = "dfs_chains_syncing", None, Gauge, META,
             "Chains that copy to a member that is out of sync. Only at the leader.";
         ExpiringCertificates = "dfs_expiring_certificates", None, Gauge, META, "Certificates in use that have less than a third of their term left. Only at the leader.";

@@ -5,6 +5,7 @@
 
 #![deny(clippy::disallowed_types)]
 
+use dfs_common::erasure::DATA_SHARDS;
 use dfs_common::planted::{self, Bug};
 use dfs_common::{ChainId, ChainInfo, MemberState, RoutingTable, StorageId};
 
@@ -18,6 +19,13 @@ pub fn chains_that_need(table: &RoutingTable, node: StorageId, copies: usize) ->
     }
     let needs = |chain: &&ChainInfo| match chain.state_of(node) {
         None => false,
+        Some(MemberState::LastServer | MemberState::Offline | MemberState::Waiting) if chain.id.is_shard() => {
+            let spare = chain
+                .id
+                .shard()
+                .map_or(0, |(set, _)| (set.serving(table) + 1).saturating_sub(DATA_SHARDS));
+            chain.head().is_none() && spare < copies
+        }
         Some(MemberState::Offline | MemberState::Waiting) => {
             chain.complete().filter(|&other| other != node).count() < copies
         }

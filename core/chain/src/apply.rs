@@ -2,16 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use dfs_common::erasure::{FIRST_SHARD_CHAIN, SHARDS};
 use dfs_common::layout::FIRST_TABLE;
 use dfs_common::level::REPLICATION_TARGET;
 use dfs_common::{
     ChainId, ChainInfo, ChainMember, ChainTable, ChainTableId, Duty, Epoch, MemberState, NodeInfo, Rest, Role,
-    RoutingTable, StorageId, StoreId,
+    RoutingTable, Scheme, StorageId, StoreId, Tier,
 };
 
 use super::event::ChainEvent;
 use super::next::next_chain;
 use super::plan::plan_chains;
+use super::shards::needs_shard;
 use super::turns::give_way;
 use crate::event::ClusterEvent;
 
@@ -86,6 +88,9 @@ fn last_copies(routing: &RoutingTable, node: StorageId, moves: &[ChainEvent]) ->
     let mut events = moves.to_vec();
     events.push(ChainEvent::Lost(node));
     let waits_for_it = |chain: &&ChainInfo| {
+        if chain.id.is_shard() {
+            return needs_shard(routing, chain, node);
+        }
         let after = next_chain(chain, &events);
         after.as_ref().unwrap_or(chain).state_of(node) == Some(MemberState::LastServer)
     };
@@ -180,8 +185,26 @@ fn note(routing: &mut RoutingTable, event: &ClusterEvent) -> bool {
         ClusterEvent::NewTable { after, ref chains } if after == routing.default_table => {
             let is_sound = !chains.is_empty() && chains.iter().flatten().all(|node| routing.nodes.contains_key(node));
             if is_sound {
-                let id = ChainTableId(after.unwrap_or(FIRST_TABLE).0 + 1);
-                add_table(routing, id, chains.iter().map(|members| members.to_vec()).collect());
+                let plan = chains.iter().map(|members| members.to_vec()).collect();
+                add_table(routing, (next_table(routing), Tier::default()), plan);
+            }
+            is_sound
+        }
+        ClusterEvent::NewTierTable {
+            tier,
+            after,
+            ref chains,
+        } if after == routing.table_for(tier) && tier != Tier::default() => {
+            let (members, set) = match tier.scheme {
+                Scheme::Replicas => (REPLICATION_TARGET, 1),
+                Scheme::Coded => (1, SHARDS),
+            };
+            let is_sound = !chains.is_empty()
+                && chains.len().is_multiple_of(set)
+                && chains.iter().all(|chain| chain.len() == members)
+                && chains.iter().flatten().all(|node| routing.nodes.contains_key(node));
+            if is_sound {
+                add_table(routing, (next_table(routing), tier), chains.clone());
             }
             is_sound
         }
@@ -201,12 +224,20 @@ fn create_first_table(routing: &mut RoutingTable) -> bool {
     if plan.is_empty() {
         return false;
     }
-    add_table(routing, FIRST_TABLE, plan);
+    add_table(routing, (FIRST_TABLE, Tier::default()), plan);
     true
 }
 
-fn add_table(routing: &mut RoutingTable, table: ChainTableId, plan: Vec<Vec<StorageId>>) {
-    let first = routing.chains.keys().next_back().map_or(1, |id| id.0 + 1);
+fn next_table(routing: &RoutingTable) -> ChainTableId {
+    ChainTableId(routing.tables.keys().next_back().unwrap_or(&FIRST_TABLE).0 + 1)
+}
+
+fn add_table(routing: &mut RoutingTable, (table, tier): (ChainTableId, Tier), plan: Vec<Vec<StorageId>>) {
+    let (last, lowest) = match tier.scheme {
+        Scheme::Replicas => (routing.replicated().next_back(), 1),
+        Scheme::Coded => (routing.shard_chains().next_back(), FIRST_SHARD_CHAIN.0),
+    };
+    let first = last.map_or(lowest, |chain| chain.id.0 + 1);
     let mut chains = Vec::with_capacity(plan.len());
     for (number, members) in (first..).zip(plan) {
         let id = ChainId(number);
@@ -239,5 +270,9 @@ fn add_table(routing: &mut RoutingTable, table: ChainTableId, plan: Vec<Vec<Stor
         chains.push(id);
     }
     routing.tables.insert(table, ChainTable { id: table, chains });
-    routing.default_table = Some(table);
+    if tier == Tier::default() {
+        routing.default_table = Some(table);
+    } else {
+        routing.classes.tables.insert(table, tier);
+    }
 }

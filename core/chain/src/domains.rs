@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use derive_more::Display;
 use dfs_common::level::REPLICATION_TARGET;
-use dfs_common::{ChainInfo, Duty, NodeName, RoutingTable, StorageId};
+use dfs_common::{ChainInfo, ClassName, Duty, NodeName, RoutingTable, StorageId};
 
 /// From the smallest to the largest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display)]
@@ -58,6 +58,11 @@ pub struct Domains {
 impl Domains {
     #[must_use]
     pub fn of(routing: &RoutingTable) -> Self {
+        Self::of_class(routing, None)
+    }
+
+    /// Only the domains with disks of this class are counted.
+    pub fn of_class(routing: &RoutingTable, class: Option<ClassName>) -> Self {
         let mut numbers: BTreeMap<(DomainKind, Option<&str>, &str), usize> = BTreeMap::new();
         let mut number = |name| {
             let next = numbers.len();
@@ -82,7 +87,8 @@ impl Domains {
             // A node that is away may come back, and one that retires gets a successor. Until then,
             // a chain rather lacks a copy than has two on one machine.
             for (kind, ids) in DomainKind::ALL.into_iter().zip(&mut staying) {
-                if info.duty != Duty::Draining || (info.is_retiring && kind == DomainKind::Machine) {
+                let stays = info.duty != Duty::Draining || (info.is_retiring && kind == DomainKind::Machine);
+                if stays && routing.classes.admits(info.id, class) {
                     ids.insert(place[kind as usize]);
                 }
             }
@@ -91,6 +97,11 @@ impl Domains {
             places,
             counts: staying.map(|ids| ids.len()),
         }
+    }
+
+    /// The largest kind of which there are so many domains.
+    pub fn widest(&self, count: usize) -> Option<DomainKind> {
+        DomainKind::ALL.into_iter().rfind(|&kind| self.count(kind) >= count)
     }
 
     /// Without those whose nodes all drain.

@@ -1,6 +1,7 @@
 //! Actions that an administrator requests for a node. They are checked against the table, so that
 //! no single command loses data.
 
+use dfs_common::erasure::DATA_SHARDS;
 use dfs_common::level::REPLICATION_TARGET;
 use dfs_common::wire::meta::NodeAction;
 use dfs_common::{ChainId, Duty, ErrorCode, MemberState, NodeName, Reason, Result, RoutingTable, StorageId};
@@ -8,6 +9,8 @@ use dfs_common::{ChainId, Duty, ErrorCode, MemberState, NodeName, Reason, Result
 use super::event::ChainEvent;
 use super::members::is_in_sync;
 use super::next::next_chain;
+use super::shards::needs_shard;
+use super::tiers::{Shortage, shortage_without};
 use super::way_out::{WayOut, way_out};
 
 #[derive(Debug, thiserror::Error)]
@@ -30,6 +33,8 @@ enum Refusal {
          node add)"
     )]
     TooFewOthers { name: NodeName, others: usize },
+    #[error("without {0}, {1}")]
+    TooFewForTier(NodeName, Shortage),
     #[error(
         "{0} has the only complete copy of {chains}: bring it back, or if it is gone for good, give up the data that only it \
          has: dfs node accept-data-loss {0}",
@@ -94,6 +99,7 @@ pub fn administer(routing: &mut RoutingTable, node: StorageId, action: NodeActio
             check_remove(routing, node)?;
             routing.nodes.remove(&node);
             routing.locations.remove(&name);
+            routing.classes.nodes.remove(&node);
             routing.version = routing.version.next();
             return Ok(true);
         }
@@ -127,6 +133,9 @@ fn listed(chains: &[ChainId]) -> String {
 /// Chains whose only complete copy is on this node.
 fn alone_in(routing: &RoutingTable, node: StorageId) -> Vec<ChainId> {
     let alone = routing.chains.values().filter(|chain| {
+        if chain.id.is_shard() {
+            return needs_shard(routing, chain, node);
+        }
         let mut holders = chain.members.iter().filter(|member| is_in_sync(member));
         holders.next().is_some_and(|member| member.node == node) && holders.next().is_none()
     });
@@ -135,7 +144,7 @@ fn alone_in(routing: &RoutingTable, node: StorageId) -> Vec<ChainId> {
 
 /// Chains that no node serves and that this node may bring back.
 fn waiting_for(routing: &RoutingTable, node: StorageId) -> Vec<ChainId> {
-    let chains = routing.chains.values();
+    let chains = routing.replicated();
     chains
         .filter(|chain| chain.state_of(node) == Some(MemberState::LastServer))
         .map(|chain| chain.id)
@@ -170,7 +179,7 @@ fn check_drain(routing: &RoutingTable, node: StorageId) -> Result<()> {
     if !routing.chains.is_empty() && others < REPLICATION_TARGET {
         return Err(Refusal::TooFewOthers { name, others }.into());
     }
-    Ok(())
+    shortage_without(routing, node, |_| true).map_or(Ok(()), |it| Err(Refusal::TooFewForTier(name, it).into()))
 }
 
 fn check_remove(routing: &RoutingTable, node: StorageId) -> Result<()> {
@@ -193,10 +202,37 @@ fn check_remove(routing: &RoutingTable, node: StorageId) -> Result<()> {
     Ok(())
 }
 
+/// Stops waiting for the node's shards. Where too few are left for a rebuild, waiting members serve
+/// with what they have, so that the set takes new data again.
+fn give_up_shards(routing: &mut RoutingTable, node: StorageId) -> bool {
+    let stopped = routing.shard_chains().filter(|chain| chain.head().is_none());
+    let own: Vec<_> = stopped
+        .filter(|it| it.state_of(node).is_some())
+        .map(|it| it.id)
+        .collect();
+    let change = |routing: &mut RoutingTable, id, event| {
+        let next = routing.chain(id).and_then(|chain| next_chain(chain, &[event]));
+        next.is_some_and(|next| routing.chains.insert(id, next).is_some())
+    };
+    let mut changed = false;
+    for (set, shard) in own.into_iter().filter_map(ChainId::shard) {
+        changed |= change(routing, set.chain(shard), ChainEvent::Abandon(node));
+        if set.kept(routing) >= DATA_SHARDS {
+            continue;
+        }
+        let gone = set.infos(routing).filter(|chain| !chain.members.iter().any(is_in_sync));
+        let heirs = gone.filter_map(|it| Some((it.id, it.epoch, it.in_state(MemberState::Waiting).next()?)));
+        for (id, epoch, node) in heirs.collect::<Vec<_>>() {
+            changed |= change(routing, id, ChainEvent::Resynced { node, epoch });
+        }
+    }
+    changed
+}
+
 fn accept_data_loss(routing: &mut RoutingTable, node: StorageId) -> Result<()> {
     let name = NodeName::from(node);
-    let waiting = waiting_for(routing, node);
-    if waiting.is_empty() {
+    let (waiting, has_given_up_shards) = (waiting_for(routing, node), give_up_shards(routing, node));
+    if waiting.is_empty() && !has_given_up_shards {
         let stopped = member_of(routing, node)
             .into_iter()
             .find_map(|chain| routing.chain(chain).and_then(way_out).map(|out| (chain, out)));

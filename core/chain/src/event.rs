@@ -89,6 +89,13 @@ pub enum ClusterEvent {
         chain: ChainId,
         epoch: Epoch,
     },
+    /// Like `NewTable`, for another tier than the default one. Each six members of a coded table
+    /// are an erasure set. From protocol 37 on.
+    NewTierTable {
+        tier: dfs_common::Tier,
+        after: Option<ChainTableId>,
+        chains: Vec<Vec<StorageId>>,
+    },
 }
 
 /// Events that affect one chain.
@@ -123,4 +130,30 @@ pub enum ChainEvent {
     /// The chain no longer waits for this node, although no other member may have everything that
     /// was acknowledged.
     Abandon(StorageId),
+}
+
+/// A change of members that the leader plans.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Move {
+    Join {
+        chain: ChainId,
+        epoch: Epoch,
+        node: StorageId,
+    },
+    Leave {
+        chain: ChainId,
+        epoch: Epoch,
+        node: StorageId,
+    },
+    /// Makes the head the tail.
+    Rotate { chain: ChainId, epoch: Epoch },
+}
+
+impl Move {
+    #[must_use]
+    pub const fn chain(&self) -> ChainId {
+        match *self {
+            Self::Join { chain, .. } | Self::Leave { chain, .. } | Self::Rotate { chain, .. } => chain,
+        }
+    }
 }

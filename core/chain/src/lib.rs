@@ -16,6 +16,7 @@
 #![deny(clippy::disallowed_types)]
 
 mod apply;
+mod capacity;
 mod domains;
 mod duty;
 mod event;
@@ -28,23 +29,28 @@ mod recovery;
 mod reports;
 mod rotation;
 mod servers;
+mod shards;
 mod table;
+mod tiers;
 mod turns;
 mod way_out;
 
 pub use apply::{apply, refused};
+pub use capacity::{Disks, Usage, capacity, usage};
 pub use domains::{DomainKind, Domains};
 pub use duty::{administer, has_last_copy};
-pub use event::{ChainEvent, ClusterEvent};
+pub use event::{ChainEvent, ClusterEvent, Move};
 pub use growth::{plan_growth, plan_table};
-pub use moves::{Move, SPARE_AFTER_MS, plan_moves};
+pub use moves::{SPARE_AFTER_MS, plan_moves};
 pub use next::next_chain;
 pub use plan::plan_chains;
 pub use recovery::{Remains, go_on_without, remains};
 pub use reports::complete_reports;
 pub use rotation::plan_rotation;
 pub use servers::{check_issue, check_place, move_meta};
+pub use shards::{narrow_chains, needs_shard};
 pub use table::table_markdown;
+pub use tiers::{Shortage, class_node, plan_tables, shortage, view_of};
 pub use way_out::{Heir, WayOut, way_out};
 
 /// For tests: marks every chain as settled, as if each head had brought its second member up to

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use dfs_common::level::REPLICATION_TARGET;
-use dfs_common::{ChainInfo, ChainMember, MemberState, StorageId};
+use dfs_common::{ChainId, ChainInfo, ChainMember, MemberState, StorageId};
 
 use super::event::ChainEvent;
 
@@ -25,7 +25,9 @@ pub(super) fn change(
     let mut changed = false;
     for event in events {
         match *event {
-            ChainEvent::Leave { node, epoch } if epoch == chain.epoch && may_leave(members, node, complete) => {
+            ChainEvent::Leave { node, epoch }
+                if epoch == chain.epoch && may_leave((chain.id, members), node, complete) =>
+            {
                 members.retain(|member| member.node != node);
                 changed = true;
             }
@@ -56,13 +58,20 @@ pub(super) fn rotate(chain: &ChainInfo, members: &mut [ChainMember], events: &[C
 }
 
 /// Whether a member may leave: enough others must serve, and the first of them must have everything
-/// acknowledged at QUORUM.
-pub(super) fn may_leave(members: &[ChainMember], node: StorageId, complete: &BTreeSet<StorageId>) -> bool {
+/// acknowledged at QUORUM. A shard chain may always lose one of several members that is not in sync.
+pub(super) fn may_leave(
+    (chain, members): (ChainId, &[ChainMember]),
+    node: StorageId,
+    complete: &BTreeSet<StorageId>,
+) -> bool {
+    if chain.is_shard() && members.len() > 1 && members.iter().any(|it| it.node == node && !is_in_sync(it)) {
+        return true;
+    }
     let others = members
         .iter()
         .filter(|member| member.node != node && member.state == MemberState::Serving);
     members.iter().any(|member| member.node == node)
-        && others.clone().count() >= REPLICATION_TARGET
+        && others.clone().count() >= chain.copies()
         && others.clone().next().is_some_and(|head| complete.contains(&head.node))
 }
 

@@ -15,11 +15,14 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use dfs_common::level::REPLICATION_TARGET;
-use dfs_common::{ChainId, ChainInfo, Duty, Epoch, MemberState, RoutingTable, StorageId};
+use dfs_common::{ChainInfo, Duty, MemberState, RoutingTable, Scheme, StorageId, Tier};
 
 use super::domains::{Domains, Place, Spread, spread};
+use super::event::Move;
 use super::growth::{weights, willing};
 use super::members::{MAX_MEMBERS, may_leave};
+use super::shards::plan_shards;
+use super::tiers::view_of;
 
 /// How long a member may be away before another node takes its place. Copying all its data costs
 /// more than a restart.
@@ -28,22 +31,6 @@ pub const SPARE_AFTER_MS: u64 = 10 * 60 * 1_000;
 /// Most chains that a node receives, or gives away for balance, at a time. More would only compete
 /// for its disk.
 const MAX_ARRIVING: usize = 2;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Move {
-    Join {
-        chain: ChainId,
-        epoch: Epoch,
-        node: StorageId,
-    },
-    Leave {
-        chain: ChainId,
-        epoch: Epoch,
-        node: StorageId,
-    },
-    /// Makes the head the tail.
-    Rotate { chain: ChainId, epoch: Epoch },
-}
 
 /// A chain moves if the giver stays above the taker with this many chains fewer and more. At equal
 /// weights that is a difference of two, and a small change of a weight moves nothing back.
@@ -90,6 +77,15 @@ struct Planner<'a> {
 /// get no more data.
 #[must_use]
 pub fn plan_moves(routing: &RoutingTable, away: &BTreeSet<StorageId>, full: &BTreeSet<StorageId>) -> Vec<Move> {
+    let tiers = std::iter::once(Tier::default()).chain(routing.classes.tiers());
+    let of_tier = |tier: Tier| match tier.scheme {
+        Scheme::Replicas => plan_replicas(&view_of(routing, tier), away, full),
+        Scheme::Coded => plan_shards(&view_of(routing, tier), away, full),
+    };
+    tiers.flat_map(of_tier).collect()
+}
+
+fn plan_replicas(routing: &RoutingTable, away: &BTreeSet<StorageId>, full: &BTreeSet<StorageId>) -> Vec<Move> {
     let mut planner = Planner::new(routing, away, full);
     let count = planner.chains.len();
     for chain in 0..count {
@@ -249,7 +245,7 @@ impl<'a> Planner<'a> {
         self.loads[table][leaver] -= 1;
         self.nodes[leaver].moving += usize::from(!is_due);
         let (chain, epoch, node) = (info.id, info.epoch, self.nodes[leaver].id);
-        if is_due && may_leave(&info.members, node, &info.complete().collect()) {
+        if is_due && may_leave((chain, &info.members), node, &info.complete().collect()) {
             self.chains[at].is_planned = true;
             self.moves.push(Move::Leave { chain, epoch, node });
         }
@@ -359,14 +355,5 @@ impl<'a> Planner<'a> {
             && !chain.members.contains(&to)
             && self.spread_of(after).reaches(self.spread_of(members))
             && (margin >= CROWDING_MARGIN || !self.crowds(chain, to))
-    }
-}
-
-impl Move {
-    #[must_use]
-    pub const fn chain(&self) -> ChainId {
-        match *self {
-            Self::Join { chain, .. } | Self::Leave { chain, .. } | Self::Rotate { chain, .. } => chain,
-        }
     }
 }

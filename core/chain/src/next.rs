@@ -90,7 +90,7 @@ fn reconfigure(chain: &ChainInfo, events: &[ChainEvent]) -> Option<ChainInfo> {
     let mut complete: BTreeSet<StorageId> = chain.complete().collect();
     let alone = chain.serving().count() == 1;
     let mut changed = resync(chain, &mut members, events);
-    if alone {
+    if alone || (chain.id.is_shard() && chain.head().is_none()) {
         // A lone member acknowledges nothing at QUORUM, so a member that has everything it has is
         // complete too.
         complete.extend(serving(&members));
@@ -105,14 +105,20 @@ fn reconfigure(chain: &ChainInfo, events: &[ChainEvent]) -> Option<ChainInfo> {
     } = Presence::of(events);
     changed |= take_down(&mut members, &down, &complete);
     for &node in &lost {
-        if !give_up(&mut members, node) {
+        if chain.id.is_shard() {
+            forget_shard(&mut members, node);
+        } else if !give_up(&mut members, node) {
             up.retain(|&other| other != node);
         }
     }
     // Whether acknowledged writes may be lost.
     let mut lossy = false;
     for &node in &abandoned {
-        lossy |= members::abandon(&mut members, node);
+        if chain.id.is_shard() {
+            forget_shard(&mut members, node);
+        } else {
+            lossy |= members::abandon(&mut members, node);
+        }
     }
     // If several last servers return, prefer one that has kept its memory. Among those, prefer the
     // one nearest to the head, because it has seen the most writes.
@@ -183,6 +189,10 @@ fn resync(chain: &ChainInfo, members: &mut [ChainMember], events: &[ChainEvent])
         let ChainEvent::Resynced { node, epoch } = event else {
             continue;
         };
+        if chain.id.is_shard() && epoch == chain.epoch && !any(members, MemberState::Serving) {
+            changed |= rebuilt(members, node);
+            continue;
+        }
         let done = members.iter_mut().find(|member| {
             member.node == node
                 && member.state == MemberState::Syncing
@@ -194,6 +204,33 @@ fn resync(chain: &ChainInfo, members: &mut [ChainMember], events: &[ChainEvent])
         }
     }
     changed
+}
+
+/// A waiting member of a shard chain has computed its shards from the rest of the set.
+fn rebuilt(members: &mut [ChainMember], node: StorageId) -> bool {
+    if !members
+        .iter()
+        .any(|it| it.node == node && it.state == MemberState::Waiting)
+    {
+        return false;
+    }
+    for member in members {
+        if member.node == node {
+            member.state = MemberState::Serving;
+        } else if member.state == MemberState::LastServer {
+            member.state = MemberState::Offline;
+        }
+    }
+    true
+}
+
+/// No member inherits a shard that is gone, since it can be rebuilt.
+fn forget_shard(members: &mut [ChainMember], node: StorageId) {
+    for member in members {
+        if member.node == node && member.state == MemberState::LastServer {
+            *member = ChainMember::new(node, MemberState::Offline);
+        }
+    }
 }
 
 /// Takes down all members that went away in this batch. Returns whether one of them took part in

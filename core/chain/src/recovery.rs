@@ -25,9 +25,11 @@ pub enum Remains {
 /// Among equals, the member nearest to the head has seen the most.
 fn heir(chain: &ChainInfo, lost: &BTreeSet<StorageId>) -> Option<ChainMember> {
     let left = || chain.members.iter().copied().filter(|it| !lost.contains(&it.node));
+    let stale = || left().rev().max_by_key(|it| it.complete_until);
+    // A shard is rebuilt instead.
     left()
         .find(is_in_sync)
-        .or_else(|| left().rev().max_by_key(|it| it.complete_until))
+        .or_else(|| stale().filter(|_| !chain.id.is_shard()))
 }
 
 #[must_use]
@@ -57,7 +59,13 @@ pub fn go_on_without(routing: &mut RoutingTable, lost: &BTreeSet<StorageId>) {
         }
         chain.epoch.0 += LEAP;
         (chain.headed, chain.revived) = (chain.epoch, chain.epoch);
-        let Some(heir) = heir else { continue };
+        let Some(heir) = heir else {
+            if chain.id.is_shard() {
+                let gone: Vec<_> = lost.iter().map(|&node| ChainEvent::Abandon(node)).collect();
+                *chain = next_chain(chain, &gone).unwrap_or_else(|| chain.clone());
+            }
+            continue;
+        };
         for member in &mut chain.members {
             if lost.contains(&member.node) {
                 *member = ChainMember::new(member.node, MemberState::Offline);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use dfs_common::level::REPLICATION_TARGET;
 use dfs_common::{ChainInfo, Duty, MemberState, NodeInfo, RoutingTable, StorageId};
 
-use super::moves::Move;
+use super::event::Move;
 
 /// A rotation pays if the head heads two chains more than another member, counted from their
 /// shares.
@@ -23,7 +23,7 @@ pub fn plan_rotation(routing: &RoutingTable) -> Option<Move> {
     }
     // Three times the chains that a node heads, less those that it is in.
     let mut heads: BTreeMap<StorageId, isize> = BTreeMap::new();
-    for chain in routing.chains.values() {
+    for chain in routing.replicated() {
         if chain.members.iter().any(|member| member.state != MemberState::Serving) {
             return None;
         }
@@ -33,7 +33,7 @@ pub fn plan_rotation(routing: &RoutingTable) -> Option<Move> {
         }
     }
     let count = |node: StorageId| heads.get(&node).copied().unwrap_or(0);
-    let resting = || routing.chains.values().filter(|chain| chain.rest.is_resting());
+    let resting = || routing.replicated().filter(|chain| chain.rest.is_resting());
     let next_has_fewer = |chain: &&ChainInfo| {
         let mut serving = chain.serving();
         matches!((serving.next(), serving.next()), (Some(head), Some(next)) if count(head) >= count(next) + WORTH)

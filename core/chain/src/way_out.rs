@@ -30,10 +30,10 @@ pub struct Heir {
     pub is_there: bool,
 }
 
-/// `None` if the chain has a serving member.
+/// `None` if the chain has a serving member, or keeps a shard, which is rebuilt.
 #[must_use]
 pub fn way_out(chain: &ChainInfo) -> Option<WayOut> {
-    if chain.head().is_some() {
+    if chain.head().is_some() || chain.id.is_shard() {
         return None;
     }
     let last_servers: Vec<_> = chain.in_state(MemberState::LastServer).collect();

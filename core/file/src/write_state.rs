@@ -138,6 +138,7 @@ mod tests {
                 sparse: false,
                 layers: dfs_common::clone::Layers::default(),
                 placement: dfs_common::inline::Placement::Chains,
+                origin: None,
             }),
             policy: Policy::default(),
             has_xattrs: false,

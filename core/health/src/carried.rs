@@ -93,6 +93,8 @@ fn lacks_report(status: &ClusterStatus, problem: &Problem, led_ms: u64) -> bool 
         | C::UpgradeOpen
         | C::MetaFrozen
         | C::LimitNear
+        | C::ClassShort
+        | C::TieringStalled
         | C::SnapshotLate
         | C::BackupOld
         | C::StandbyBehind

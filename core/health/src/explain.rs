@@ -78,7 +78,7 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
     entry(
         HealthCode::ChainFailed,
         Health::Failed,
-        "A chain has fewer than two replicas in sync",
+        "A chain has fewer than two replicas in sync, or an erasure set fewer than four shards",
         [
             "Several of its nodes are down, or their disks are lost.",
             "With one replica, its files can be read, and writes wait. With none, they can be neither read nor \
@@ -111,7 +111,7 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
     entry(
         HealthCode::ChainDegraded,
         Health::Degraded,
-        "A chain has two of three replicas in sync",
+        "A chain has two of three replicas in sync, or an erasure set lacks a shard",
         [
             "One of its nodes is down, stands aside, or has returned and is still being brought up to date.",
             "Everything can be read and written. If another node of the chain dies now, writes wait.",
@@ -622,6 +622,26 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
             "The cluster has many snapshots, schedules, bases of clones, backups, feeds, roles and groups, revoked names, rate limits, trusted hosts, versions of keys, or volumes that record opens. Or schedules keep so many snapshots that the table will be nearly full.",
             "At the limit, new ones are refused. Clones become copies, schedules make no more snapshots, and key backups fail.",
             "Remove those that are not needed, and let schedules keep fewer. `dfs keys rotate` leaves a volume one version. Give rate limits to roles, and disable users instead of revoking their certificates. `docs/reference/limits.md` has all limits.",
+        ],
+    ),
+    entry(
+        HealthCode::ClassShort,
+        Health::Degraded,
+        "A class in use lacks disks or room",
+        [
+            "Less than 15 % of its space is free, or it has fewer than three disks, or its erasure-coded files have fewer than six machines.",
+            "When it is full, writes to it fail although other classes have room. With too few disks or machines, what is lost cannot be rebuilt.",
+            "Add disks and give them the class (`dfs class assign`), or move files to another class (`dfs tier move`).",
+        ],
+    ),
+    entry(
+        HealthCode::TieringStalled,
+        Health::Ok,
+        "Files are not moved as the tiering rules say",
+        [
+            "There are rules, and no mover has reported for a minute, or its last pass could not move some files.",
+            "The files stay where they are, so a fast class fills up. Nothing is lost.",
+            "Run `dfs tier run` on a host, for example with `systemctl enable --now dfs-tier`. `dfs tier status` shows the last error.",
         ],
     ),
 ];

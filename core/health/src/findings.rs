@@ -53,9 +53,11 @@ pub fn findings(status: &ClusterStatus) -> Vec<Finding> {
             "add disks until three storage nodes have joined: dfs machine add, then dfs join TOKEN --disk DIR",
         );
     }
-    for chain in status.routing.chains.values() {
+    for chain in status.routing.replicated() {
         found.chain(status, chain);
     }
+    found.shards(status);
+    found.classes(status);
     found.gaps(status);
     let mut found = found.0;
     for finding in &mut found {
@@ -136,7 +138,7 @@ impl Findings {
                 .any(|it| it.code == problem.code && it.subject == problem.subject)
             {
                 let detail = match problem.code {
-                    HealthCode::LimitNear => problem.detail.clone(),
+                    HealthCode::LimitNear | HealthCode::TieringStalled => problem.detail.clone(),
                     _ => format!("{} (as last reported)", problem.detail),
                 };
                 self.add(
@@ -466,7 +468,7 @@ pub(super) fn start_remedy(status: &ClusterStatus, server: NodeName) -> String {
 }
 
 /// The remedy for whatever keeps a member of the chain from serving.
-fn degraded_remedy(status: &ClusterStatus, chain: &ChainInfo) -> String {
+pub(super) fn degraded_remedy(status: &ClusterStatus, chain: &ChainInfo) -> String {
     let mut absent = chain
         .members
         .iter()

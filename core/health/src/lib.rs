@@ -20,6 +20,7 @@ mod severity;
 mod spare;
 #[cfg(test)]
 mod tests;
+mod tiers;
 
 pub use advice::advice;
 pub use carried::{silent_servers, unconfirmed};
@@ -30,3 +31,4 @@ pub use findings::{chain_list, findings, way_back};
 pub use machines::{Machine, machines};
 pub use severity::Health;
 pub use spare::{Loss, broken_link, cut_off, lack_of_room, needed_for};
+pub use tiers::disks;

@@ -94,10 +94,9 @@ impl Findings {
 
     fn spread(&mut self, status: &ClusterStatus, all: &BTreeMap<String, Machine>) {
         let (routing, domains) = (&status.routing, Domains::of(&status.routing));
-        let narrow: Vec<_> = routing
-            .chains
-            .values()
-            .filter_map(|chain| domains.lacks(chain))
+        let narrow: Vec<_> = dfs_chain::narrow_chains(routing)
+            .into_iter()
+            .map(|(_, kind)| kind)
             .collect();
         if let Some(kind) = narrow.iter().min() {
             self.add(

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use dfs_chain::{DomainKind, Domains};
+use dfs_common::erasure::DATA_SHARDS;
 use dfs_common::level::{REPLICATION_TARGET, majority};
 use dfs_common::timing::Link;
 use dfs_common::units::{fillable_bytes, readable_size};
@@ -39,7 +40,19 @@ pub fn cut_off(status: &ClusterStatus, without: &BTreeSet<NodeName>) -> BTreeSet
 pub fn needed_for(status: &ClusterStatus, server: NodeName) -> Option<String> {
     if server.role == Role::Storage {
         let is_it = |node| NodeName::from(node) == server;
-        let mut chains = status.routing.chains.values();
+        let routing = &status.routing;
+        let is_alone = |chain: &&dfs_common::ChainInfo| chain.serving().any(is_it) && chain.serving().count() == 1;
+        let mut sets = routing
+            .shard_chains()
+            .filter(is_alone)
+            .filter_map(|chain| Some(chain.id.shard()?.0));
+        if let Some(set) = sets.find(|set| set.serving(routing) <= DATA_SHARDS) {
+            return Some(format!(
+                "the erasure set of chain {} would have fewer than four shards",
+                set.chain(0)
+            ));
+        }
+        let mut chains = routing.replicated();
         let short = chains.find(|chain| chain.serving().any(is_it) && chain.serving().count() <= 2)?;
         return Some(format!("chain {} would have fewer than two replicas in sync", short.id));
     }
@@ -115,7 +128,7 @@ impl Loss {
 
     #[must_use]
     pub fn of_chains(status: &ClusterStatus, servers: &BTreeSet<NodeName>) -> Option<Self> {
-        let short = status.routing.chains.values().filter(|chain| {
+        let short = status.routing.replicated().filter(|chain| {
             let left = chain.members.iter().filter(|it| !servers.contains(&it.node.into()));
             left.count() < Level::Quorum.min_in_sync()
         });
@@ -150,10 +163,39 @@ impl fmt::Display for Loss {
     }
 }
 
+/// Why a class in use cannot do without these nodes.
+fn lack_in_classes(status: &ClusterStatus, leaving: &BTreeSet<StorageId>) -> Option<String> {
+    let mut after = status.routing.clone();
+    for info in after.nodes.values_mut().filter(|info| leaving.contains(&info.id)) {
+        info.duty = Duty::Draining;
+    }
+    after.classes.tiers().into_iter().find_map(|tier| {
+        let is_in = |node: &StorageId| after.classes.admits(*node, tier.class);
+        leaving.iter().find(|node| is_in(node))?;
+        if let Some(shortage) = dfs_chain::shortage(&after, tier) {
+            return Some(format!("without them, {shortage}"));
+        }
+        let (class, nodes) = (tier.class?, status.storage.iter().filter(|(node, _)| is_in(node)));
+        let stays = |node: &StorageId| after.nodes.get(node).is_some_and(|it| it.duty != Duty::Draining);
+        let used: u64 = nodes.clone().map(|(_, it)| it.used_bytes).sum();
+        let room: u64 = nodes
+            .filter(|(node, _)| stays(node))
+            .map(|(_, it)| fillable_bytes(it.total_bytes))
+            .sum();
+        let [has, fits] = [used, room].map(readable_size);
+        (used > room).then(|| {
+            format!("the data does not fit: the disks of class {class} have {has}, and those that stay can take {fits}")
+        })
+    })
+}
+
 /// Why the data does not fit on the other nodes. With three or more domains of a kind, each takes
 /// at most one copy of everything, however large it is.
 #[must_use]
 pub fn lack_of_room(status: &ClusterStatus, leaving: &BTreeSet<StorageId>) -> Option<String> {
+    if let Some(why) = lack_in_classes(status, leaving) {
+        return Some(why);
+    }
     let (copies, domains) = (REPLICATION_TARGET as u64, Domains::of(&status.routing));
     let one_copy = status.storage.values().map(|it| it.used_bytes / copies).sum::<u64>();
     let mut rooms = DomainKind::ALL.map(|kind| (kind, BTreeMap::<usize, u64>::new()));

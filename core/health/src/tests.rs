@@ -193,11 +193,17 @@ fn break_it(status: &mut ClusterStatus, code: HealthCode) {
         HealthCode::StorageNearlyFull => (node(status).used_bytes, node(status).total_bytes) = (88 << 30, 100 << 30),
         // The asker finds this.
         HealthCode::UpgradeOpen => {}
-        HealthCode::MetaFrozen | HealthCode::LimitNear => status.unconfirmed.push(dfs_common::Problem {
-            code,
-            subject: String::new(),
-            detail: "frozen".into(),
-        }),
+        HealthCode::ClassShort => {
+            let tier = dfs_common::Tier::replicas(Some(dfs_common::ClassName::HDD));
+            status.routing.classes.tables.insert(dfs_common::ChainTableId(9), tier);
+        }
+        HealthCode::MetaFrozen | HealthCode::LimitNear | HealthCode::TieringStalled => {
+            status.unconfirmed.push(dfs_common::Problem {
+                code,
+                subject: String::new(),
+                detail: "frozen".into(),
+            })
+        }
         HealthCode::MachineNameShared => locate(status, &["a@10.0.0.1", "a@10.0.0.2", "b"]),
         HealthCode::MachineDown => {
             locate(status, &["a", "b", "c"]);

@@ -12,6 +12,7 @@ use dfs_common::wire::members::MemberEvent;
 use dfs_common::wire::namespace::{NamespaceChange, NamespaceOp, NamespaceRead, SetAccess, SetAttributes};
 use dfs_common::wire::removal::RemovalAction;
 use dfs_common::wire::snapshots::SnapshotChange;
+use dfs_common::wire::tiering::TierChange;
 use dfs_common::wire::transaction::{Action, Atomic};
 use dfs_common::{
     Error, ErrorCode, InodeId, NodeName, PolicyChange, PrincipalChange, PrincipalKind, PrincipalName, SessionId,
@@ -120,6 +121,7 @@ fn action(op: &NamespaceOp) -> (&'static str, bool) {
             ("set-attributes", is_recorded)
         }
         NamespaceOp::BeginCut { .. } => ("truncate", false),
+        NamespaceOp::Move { .. } => ("move-data", false),
         NamespaceOp::Share { .. }
         | NamespaceOp::Place { .. }
         | NamespaceOp::SetLength { .. }
@@ -292,6 +294,18 @@ pub(crate) fn describe_command(kind: &CommandKind, outcome: &Outcome) -> Vec<Rec
             // Stored trails have this name, and all servers must write the same record.
             ("settle-conflict", Some(*inode), detail)
         }
+        CommandKind::Tier(TierChange::SetClass(node, class)) => ("set-class", None, format!("storage-{node}: {class}")),
+        CommandKind::Tier(TierChange::AddRule(directory, rule)) => (
+            "add-tier-rule",
+            Some(*directory),
+            format!("to {} after {} s", rule.to, rule.after_s),
+        ),
+        CommandKind::Tier(TierChange::RemoveRules(directory, after_s)) => (
+            "remove-tier-rule",
+            Some(*directory),
+            after_s.map_or_default(|it| format!("after {it} s")),
+        ),
+        CommandKind::Tier(TierChange::SetRate(bytes)) => ("set-tier-limit", None, format!("{bytes} B/s")),
         CommandKind::Administer { node, action } => ("administer", None, format!("storage-{node}: {action:?}")),
         CommandKind::PauseResyncs(true) => ("pause-resyncs", None, String::new()),
         CommandKind::PauseResyncs(false) => ("resume-resyncs", None, String::new()),

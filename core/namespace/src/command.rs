@@ -267,6 +267,8 @@ pub enum CommandKind {
         user: UserId,
         secret: [u8; 32],
     },
+    /// From protocol 37 on.
+    Tier(dfs_common::wire::tiering::TierChange),
 }
 
 /// Keeps the data of a file for a clone. The leader has checked that the source may be read.

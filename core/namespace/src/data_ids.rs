@@ -46,3 +46,13 @@ pub(crate) fn owner<R: Rows + ?Sized>(rows: &R, data: DataId) -> Result<Option<I
     let inode = store::get(rows, &keys::data_owner(data))?.unwrap_or(InodeId(data.number));
     Ok((of_inode(rows, inode)? == Some(data)).then_some(inode))
 }
+
+/// Like [`owner`], but for a cold base it is a file that has a claim on it.
+pub(crate) fn user<R: Rows + ?Sized>(rows: &R, data: DataId) -> Result<Option<InodeId>, StoreError> {
+    if let Some(inode) = owner(rows, data)? {
+        return Ok(Some(inode));
+    }
+    let [from, to] = [0, u64::MAX].map(|inode| keys::clone(dfs_common::clone::BaseId::cold(data), InodeId(inode)));
+    let claims = rows.scan(&from, &to, 1)?;
+    Ok(claims.first().and_then(|(key, _)| Some(keys::clone_of(key)?.1)))
+}

@@ -94,6 +94,10 @@ pub(crate) enum Refusal {
     Inline(InodeId),
     #[error("a file of this length or write level is not kept in the metadata there")]
     NotInline,
+    #[error("inode {0} is no directory, and only those name a class; to move a file: dfs tier move")]
+    ClassOfFile(InodeId),
+    #[error("inode {0} is not moved: {1}")]
+    NotMoved(InodeId, &'static str),
     #[error("the state answers this itself")]
     NotFromRows,
     #[error("this does not work inside a snapshot; see: dfs inventory")]
@@ -114,6 +118,8 @@ dfs_common::error_code!(Refusal {
     DefaultOfFile | MoveOfOther => AccessDenied,
     Inline | NotInline | NotShared | Fragmented | OtherAttribute | NotFromRows | InSnapshot => NotSupported,
     StaleCut => StaleCut,
+    ClassOfFile => NotDirectory,
+    NotMoved => ConditionFailed,
     KeyOfOtherVolume | DataInUse => KeyMisbound,
     KekRetired => NoKey,
     KeyTooLong => BadMessage,

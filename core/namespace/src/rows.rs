@@ -310,6 +310,14 @@ impl InodeRow {
         }
     }
 
+    /// The data id to which a regular file's key is bound.
+    pub fn identity(&self) -> Option<DataId> {
+        match &self.body {
+            Body::Regular { data, backing, .. } => Some(backing.origin.unwrap_or(*data)),
+            _ => None,
+        }
+    }
+
     pub const fn placement(&self) -> Placement {
         match &self.body {
             Body::Regular { backing, .. } => backing.placement,
@@ -393,6 +401,7 @@ impl InodeRow {
                     sparse: backing.holes == Holes::Possible,
                     layers: backing.layers.clone(),
                     placement: backing.placement,
+                    origin: backing.origin,
                 };
                 (*length_bytes, 0, Some(file))
             }

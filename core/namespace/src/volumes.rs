@@ -153,7 +153,7 @@ pub(crate) fn account<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, counters: &Co
         for (value, sign) in [(before, -1), (after, 1)] {
             let Some(value) = value else { continue };
             let row: &InodeRow = store::decode_often(&key, &value)?;
-            if row.volume != VolumeId::DEFAULT {
+            if row.volume != VolumeId::DEFAULT && row.placement() != dfs_common::inline::Placement::Detached {
                 let change = changes.entry(row.volume).or_default().entry(owner_of(row));
                 change.or_default().include(Change {
                     bytes: i128::from(sign) * i128::from(length_of(row)),

@@ -43,6 +43,8 @@ pub struct Forecast {
     pub lost_with_three: f64,
     /// Probability that something is lost within a year.
     pub lost_in_a_year: f64,
+    /// How the disks are taken to fail.
+    pub disks: Disks,
 }
 
 /// One way in which the cluster falls short of the goal.
@@ -114,7 +116,7 @@ impl Goal {
         } else {
             self.nodes
         };
-        let chains = status.routing.chains.values().map(|chain| {
+        let chains = status.routing.replicated().map(|chain| {
             let members = chain.members.iter().map(|member| machines.storage(member.node));
             self.availability(&by_machine(members), QUORUM, member.node())
         });
@@ -143,6 +145,7 @@ impl Goal {
             copysets: copies.count(),
             lost_with_three: copies.lost_with_three(),
             lost_in_a_year: copies.lost_in_a_year(disks, |node| machines.storage(node).to_owned()),
+            disks,
         }
     }
 }
@@ -178,9 +181,7 @@ fn placement(status: &ClusterStatus, goal: &Goal, forecast: &Forecast) -> Vec<Ch
     let away = status.meta.values().filter(|server| !server.alive).count()
         + status.storage.values().filter(|node| !node.alive).count();
     let thin = status.routing.chains.values();
-    let thin = thin
-        .filter(|chain| chain.serving().count() < REPLICATION_TARGET)
-        .count();
+    let thin = thin.filter(|chain| chain.serving().count() < chain.id.copies()).count();
     if away + thin > 0 {
         change(
             format!(
@@ -204,7 +205,7 @@ fn placement(status: &ClusterStatus, goal: &Goal, forecast: &Forecast) -> Vec<Ch
             "give each a machine of its own: dfs meta replace DIRECTORY NAME HOST:PORT".to_owned(),
         );
     }
-    let shared = status.routing.chains.values().filter(|chain| {
+    let shared = status.routing.replicated().filter(|chain| {
         let members = chain.members.iter().map(|member| machines.storage(member.node));
         fullest(members).is_some_and(|(_, count)| count > REPLICATION_TARGET - QUORUM)
     });

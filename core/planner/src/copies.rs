@@ -7,8 +7,10 @@
 use std::collections::BTreeSet;
 
 use dfs_chain::{ChainEvent, next_chain};
+use dfs_common::erasure::{DATA_SHARDS, ErasureSet};
 use dfs_common::level::REPLICATION_TARGET;
 use dfs_common::{ChainInfo, Rest, RoutingTable, StorageId};
+use itertools::Itertools;
 
 use crate::figures::{Hours, Share};
 use crate::repair::{Crews, Repair};
@@ -34,9 +36,9 @@ impl Copies {
     /// Chains that no node serves are left out: they wait for a disk already.
     #[must_use]
     pub fn of(routing: &RoutingTable) -> Self {
-        let sets = routing.chains.values().filter_map(copyset);
+        let coded = routing.erasure_sets().flat_map(|set| shard_sets(routing, set));
         Self {
-            sets: sets.collect(),
+            sets: routing.replicated().filter_map(copyset).chain(coded).collect(),
             nodes: routing.nodes.len(),
         }
     }
@@ -110,6 +112,13 @@ fn copyset(chain: &ChainInfo) -> Option<Vec<StorageId>> {
     }
     set.sort_unstable();
     Some(set)
+}
+
+/// The sets of nodes whose loss leaves an erasure set with three shards.
+fn shard_sets(routing: &RoutingTable, set: ErasureSet) -> Vec<Vec<StorageId>> {
+    let heads: Vec<_> = set.infos(routing).filter_map(ChainInfo::head).sorted().collect();
+    let too_many = (heads.len() + 1).checked_sub(DATA_SHARDS).filter(|&count| count > 0);
+    too_many.map_or_default(|count| heads.into_iter().combinations(count).collect())
 }
 
 /// Number of ways to choose `some` of `all`.

@@ -96,7 +96,15 @@ impl Group {
     /// What happens when all of `away` fail at the same moment.
     pub(crate) fn without(&self, away: &BTreeSet<NodeIndex>) -> Option<Impact> {
         match &self.rule {
-            Rule::Count { up, needed } => (up.difference(away).count() < *needed).then_some(Impact::Halts),
+            Rule::Count { up, needed } => {
+                let is_erasure_set = matches!(self.part, Part::Chain(_));
+                let impact = if is_erasure_set {
+                    Impact::Unreadable
+                } else {
+                    Impact::Halts
+                };
+                (up.difference(away).count() < *needed).then_some(impact)
+            }
             Rule::Chain { chain, members } => {
                 let gone = members.iter().filter(|(node, _)| away.contains(node));
                 let events: Vec<_> = gone.map(|&(_, member)| ChainEvent::Down(member)).collect();

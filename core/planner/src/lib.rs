@@ -18,6 +18,7 @@ pub mod live;
 mod plan;
 mod repair;
 mod risk;
+mod schemes;
 mod system;
 mod topology;
 
@@ -31,6 +32,7 @@ pub use live::{LiveNode, LoadSource};
 pub use plan::{Deployment, availability_needed};
 pub use repair::{Crews, Repair};
 pub use risk::{Level, Ranked, Subject, rank};
+pub use schemes::{SchemeForecast, schemes};
 pub use system::{Loss, STORAGE, Stop, System};
 pub use topology::{Node, Position, Topology, WrongTopology};
 

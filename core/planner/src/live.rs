@@ -104,7 +104,17 @@ pub fn system(status: &ClusterStatus) -> System {
     let up = status.meta.iter().filter(|(_, server)| server.alive);
     let up: BTreeSet<usize> = up.map(|(&id, _)| index[&NodeName::from(id)]).collect();
     let mut groups = vec![Group::count(Part::Metadata, up, majority(status.meta.len()))];
-    for chain in status.routing.chains.values() {
+    for set in status.routing.erasure_sets() {
+        let heads = set
+            .infos(&status.routing)
+            .filter_map(|chain| index.get(&chain.head()?.into()).copied());
+        groups.push(Group::count(
+            Part::Chain(set.chain(0)),
+            heads.collect(),
+            dfs_common::erasure::DATA_SHARDS,
+        ));
+    }
+    for chain in status.routing.replicated() {
         let members = chain.members.iter();
         let known = members.filter_map(|member| Some((*index.get(&NodeName::from(member.node))?, member.node)));
         groups.push(Group::chain(chain, known.collect()));

@@ -119,7 +119,7 @@ impl ReplicaCore {
 
     pub(super) fn check_level(&self, level: Level) -> Result<(), Error> {
         let serving = self.config.as_ref().map_or(0, |config| config.serving().count());
-        if serving >= level.min_in_sync() {
+        if serving >= self.chain.min_in_sync(level) {
             return Ok(());
         }
         let chain = self.chain;

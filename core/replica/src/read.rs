@@ -117,8 +117,8 @@ impl ReplicaCore {
                     return Err(self.not_in(Position::Head));
                 }
                 let serving = self.config.as_ref().map_or(0, |config| config.serving().count());
-                if serving < level.min_for_read() {
-                    let (chain, needed) = (self.chain, level.min_for_read());
+                if serving < self.chain.min_for_read(level) {
+                    let (chain, needed) = (self.chain, self.chain.min_for_read(level));
                     return Err(Refusal::TooFewToRead { chain, serving, needed }.into());
                 }
                 Ok(Need::Stable)

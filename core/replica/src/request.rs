@@ -43,6 +43,7 @@ pub const fn target(request: &StorageRequest) -> Option<(ChainId, Epoch)> {
         | StorageRequest::Recheck { .. }
         | StorageRequest::Written(_)
         | StorageRequest::Writes(_)
+        | StorageRequest::Shards { .. }
         | StorageRequest::NodeStatus => None,
     }
 }
@@ -181,6 +182,7 @@ impl NeighbourRequest {
             | StorageRequest::FileEnd { .. }
             | StorageRequest::FileRuns { .. }
             | StorageRequest::CopyBlocks { .. }
+            | StorageRequest::Shards { .. }
             | StorageRequest::ChunkState { .. }
             | StorageRequest::Scrub { .. }
             | StorageRequest::Observe(_)

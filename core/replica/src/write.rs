@@ -116,7 +116,12 @@ impl ReplicaCore {
             version: before.successor(epoch),
             stamp: queue.stamp(request.chunk, store).tick(now.wall),
             everywhere,
-            generation: store.snapshots().generation(request.volume, request.chunk.data),
+            // A cold base never changes, and stays as long as a snapshot shows it.
+            generation: if self.chain.is_shard() {
+                Generation::NONE
+            } else {
+                store.snapshots().generation(request.volume, request.chunk.data)
+            },
         };
         self.stage(request, payload, place, waiter);
     }

@@ -75,6 +75,8 @@ pub struct StorageView {
     pub total_bytes: u64,
     /// The duty that an administrator gave it: `active`, `draining`, `maintenance`.
     pub duty: &'static str,
+    /// `None` until the upgrade to protocol 37 is finalized.
+    pub class: Option<dfs_common::ClassName>,
     pub fault: Option<String>,
 }
 
@@ -227,6 +229,7 @@ pub fn view(status: &ClusterStatus) -> StatusView {
             .map(|(&id, node)| StorageView {
                 machine: machine_of(status, id.into()),
                 name: storage_name(id),
+                class: status.routing.classes.nodes.get(&id).copied(),
                 address: node.address.to_string(),
                 state: match (&node.fault, &node.aside, node.alive) {
                     _ if !node.replaced.is_empty() => "replaced",

@@ -35,7 +35,7 @@ pub struct OkToStop {
 
 /// Chains that would refuse writes, or not answer at all, without these servers.
 fn effects(status: &ClusterStatus, servers: &BTreeSet<NodeName>) -> Vec<ChainImpact> {
-    let judged = status.routing.chains.values().filter_map(|chain| {
+    let judged = status.routing.replicated().filter_map(|chain| {
         let stopped = chain
             .members
             .iter()
@@ -53,7 +53,16 @@ fn effects(status: &ClusterStatus, servers: &BTreeSet<NodeName>) -> Vec<ChainImp
             consequence,
         })
     });
-    judged.collect()
+    let coded = status.routing.erasure_sets().filter_map(|set| {
+        let stays = |chain: &&dfs_common::ChainInfo| chain.serving().any(|node| !servers.contains(&node.into()));
+        let left = set.infos(&status.routing).filter(stays).count();
+        (left < dfs_common::erasure::DATA_SHARDS.min(set.serving(&status.routing))).then_some(ChainImpact {
+            chain: set.chain(0).get(),
+            left,
+            consequence: "its erasure-coded data could not be read",
+        })
+    });
+    judged.chain(coded).collect()
 }
 
 fn without_majority(status: &ClusterStatus, servers: &BTreeSet<NodeName>) -> Vec<Role> {

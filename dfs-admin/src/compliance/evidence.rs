@@ -305,7 +305,7 @@ fn encryption(facts: &Facts) -> Evidence {
 
 fn durability(facts: &Facts) -> Evidence {
     let table = &facts.status.routing;
-    let replicas = table.chains.values().map(|it| (it.serving().count(), it.members.len()));
+    let replicas = table.replicated().map(|it| (it.serving().count(), it.members.len()));
     let chains: BTreeMap<_, _> = replicas.counts().into_iter().collect();
     let least = chains.keys().next().map_or(0, |(serving, _)| *serving);
     let rows = chains

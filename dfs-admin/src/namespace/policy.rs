@@ -3,16 +3,20 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use dfs_command::Outcome;
+use dfs_command::args::plain;
+use dfs_command::{Failure, Outcome};
 use dfs_common::policy::ATTRIBUTE_PREFIX;
-use dfs_common::{ConflictPolicy, Level, Policy, Profile, TrashTime};
+use dfs_common::wire::namespace::FileKind;
+use dfs_common::wire::tiering::TierChange;
+use dfs_common::{ClassName, ConflictPolicy, Level, Policy, Profile, Tier, TrashTime};
 use rustix::io::Errno;
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::admin::Admin;
 use crate::messages::PathRequest;
-use crate::paths::place::Place;
+use crate::names::ClassChoice;
+use crate::paths::place::{Place, Use};
 use crate::paths::target::Target;
 
 #[derive(Debug, Serialize, JsonSchema)]
@@ -23,6 +27,8 @@ pub struct PolicyView {
     pub profile: Option<&'static str>,
     pub conflict: String,
     pub trash: String,
+    /// Of a directory: that of its new files. `None`: any.
+    pub class: Option<ClassName>,
 }
 
 #[derive(Debug, Serialize, JsonSchema)]
@@ -31,7 +37,7 @@ pub struct FloorView {
 }
 
 #[derive(Debug, Args)]
-#[command(group = clap::ArgGroup::new("what").args(["read", "write", "profile", "conflict", "trash"]).required(true).multiple(true))]
+#[command(group = clap::ArgGroup::new("what").args(["read", "write", "profile", "conflict", "trash", "class"]).required(true).multiple(true))]
 pub struct PolicyRequest {
     /// A file or directory
     pub path: PathBuf,
@@ -54,6 +60,10 @@ pub struct PolicyRequest {
     /// or off (the default). New directories in it inherit this
     #[arg(long, value_name = "TIME")]
     pub trash: Option<TrashTime>,
+    /// The storage class of a directory's new files, such as ssd or hdd, or any (the default). New
+    /// directories in it inherit this. To move existing files: dfs tier move
+    #[arg(long, value_name = "CLASS", value_parser = plain::<ClassChoice>)]
+    pub class: Option<ClassChoice>,
     /// Also change everything below the directory
     #[arg(long, short = 'R')]
     pub recursive: bool,
@@ -74,11 +84,50 @@ pub(crate) async fn get(admin: &Admin, request: &PathRequest) -> Outcome<PolicyV
 pub(crate) async fn set(admin: &Admin, request: &PolicyRequest) -> Outcome<Option<PolicyView>> {
     let target = Target::new(admin, &request.path, Place::of)?;
     let attributes = attributes(request);
+    if let Some(class) = request.class {
+        set_class(&target, class, request.recursive.then_some(Below::All)).await?;
+    }
     apply(&target, &attributes).await?;
-    if request.recursive {
+    if request.recursive && !attributes.is_empty() {
         target.walk(async |entry, _| apply(entry, &attributes).await).await?;
     }
     Ok(view(&target).await.ok())
+}
+
+/// The directories below another that get its new class.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Below {
+    All,
+    /// Those that had its old class.
+    Alike,
+}
+
+pub(crate) async fn set_class(top: &Target<'_>, class: ClassChoice, below: Option<Below>) -> Outcome<()> {
+    if !top.is_directory().await? {
+        return Err(Failure::usage(
+            "only a directory names a class; to move a file: dfs tier move",
+        ));
+    }
+    // A mount could only say "Invalid argument".
+    let cluster = top.connect(Use::Change).await?;
+    cluster
+        .client
+        .change_tiering(TierChange::Use(Tier::replicas(class.0)))
+        .await?;
+    let (before, attributes) = (
+        read::<ClassChoice>(top, "class").await?,
+        [("class", ClassName::text_of(class.0))],
+    );
+    apply(top, &attributes).await?;
+    let Some(below) = below else { return Ok(()) };
+    top.walk(async |entry, kind| {
+        if kind == FileKind::Directory && (below == Below::All || read::<ClassChoice>(entry, "class").await? == before)
+        {
+            apply(entry, &attributes).await?;
+        }
+        Ok(())
+    })
+    .await
 }
 
 pub(crate) async fn floor(admin: &Admin, request: &FloorRequest) -> Outcome<FloorView> {
@@ -113,6 +162,8 @@ async fn view(target: &Target<'_>) -> Outcome<PolicyView> {
         write: read(target, "write_level").await?,
         conflict: read(target, "conflict").await?,
         trash: read(target, "trash").await?,
+        // A mount of the release before does not know it.
+        class: read::<ClassChoice>(target, "class").await.ok().and_then(|it| it.0),
     };
     Ok(PolicyView {
         path: target.path.display().to_string(),
@@ -121,6 +172,7 @@ async fn view(target: &Target<'_>) -> Outcome<PolicyView> {
         profile: policy.profile().map(Profile::name),
         conflict: policy.conflict.to_string(),
         trash: policy.trash.to_string(),
+        class: policy.class,
     })
 }
 

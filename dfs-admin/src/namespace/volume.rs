@@ -13,8 +13,9 @@ use serde::Serialize;
 
 use crate::admin::Admin;
 use crate::messages::{PathRequest, Receipt};
-use crate::names::{NameOrId, find_user, user_names};
+use crate::names::{ClassChoice, NameOrId, find_user, user_names};
 use crate::namespace::limits::{LimitArgs, inline_size};
+use crate::namespace::policy::{Below, set_class};
 use crate::paging::{PageRequest, viewed};
 use crate::paths::place::{Place, Use};
 use crate::paths::target::Target;
@@ -43,6 +44,8 @@ pub struct VolumeDetail {
     /// The longest new file that is kept in the metadata. It is 0 while a metadata disk is low, and
     /// until the upgrade to protocol 37 is finalized.
     pub inline_bytes: u32,
+    /// Of new files in its directory. `None`: any.
+    pub class: Option<dfs_common::ClassName>,
 }
 
 #[derive(Debug, Args)]
@@ -61,6 +64,10 @@ pub struct VolumeRequest {
     /// to 4K [default: 1K]
     #[arg(long, value_name = "SIZE", value_parser = inline_size)]
     pub inline: Option<u32>,
+    /// The storage class of new files, such as ssd or hdd, or any (the default). Directories that
+    /// name another class keep theirs
+    #[arg(long, value_name = "CLASS", value_parser = dfs_command::args::plain::<ClassChoice>)]
+    pub class: Option<ClassChoice>,
 }
 
 #[derive(Debug, Args)]
@@ -90,6 +97,7 @@ pub(crate) async fn show(admin: &Admin, request: &PathRequest) -> Outcome<Volume
         read_level: root.policy.read.to_string(),
         write_level: root.policy.write.to_string(),
         inline_bytes,
+        class: root.policy.class,
     })
 }
 
@@ -223,7 +231,13 @@ async fn change(admin: &Admin, arguments: &VolumeRequest, if_plain: IfPlain) -> 
         Some(0) => ", no new inline files".to_owned(),
         Some(bytes) => format!(", inline files of up to {bytes} bytes"),
     };
-    let said = format!("{}: {}{inline}", path.display(), describe(limits));
+    let class = arguments
+        .class
+        .map_or_default(|it| format!(", class {}", dfs_common::ClassName::text_of(it.0)));
+    let said = format!("{}: {}{inline}{class}", path.display(), describe(limits));
+    if let Some(class) = arguments.class {
+        set_class(&place, class, Some(Below::Alike)).await?;
+    }
     if known.is_none() || !arguments.limits.is_empty() {
         client.set_volume(directory, VolumeChange::Limits(limits)).await?;
     }

@@ -27,6 +27,8 @@ pub struct PlanView {
     pub copysets: usize,
     pub lost_with_three: f64,
     pub lost_in_a_year: f64,
+    /// The cost and durability of replicas and of erasure coding.
+    pub schemes: Vec<dfs_planner::SchemeForecast>,
     pub refill_hours: f64,
     /// Whether the time to refill a storage node is what the cluster needs at the moment.
     pub refill_is_measured: bool,
@@ -105,6 +107,7 @@ pub(crate) async fn check(admin: &Admin, request: &PlanRequest) -> Outcome<PlanV
         copysets: forecast.copysets,
         lost_with_three: forecast.lost_with_three,
         lost_in_a_year: forecast.lost_in_a_year,
+        schemes: dfs_planner::schemes(&status, forecast.disks),
         refill_hours: goal.refill.get(),
         refill_is_measured: time.is_some(),
         changes: changes(&status, &goal),

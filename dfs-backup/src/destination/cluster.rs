@@ -115,6 +115,7 @@ impl Destination {
                 write: Some(policy.write),
                 conflict: Some(policy.conflict),
                 trash: Some(policy.trash),
+                class: (policy.class != present.class).then_some(policy.class),
             };
             self.cluster.client.set_policy(ROOT, inode, change).await?;
         }

@@ -82,6 +82,7 @@ pub(crate) fn print_storage(nodes: &[StorageView]) {
         .column("ADDRESS", |it| &it.address)
         .column("USED", |it| output::bytes(it.used_bytes))
         .column("TOTAL", |it| output::bytes(it.total_bytes))
+        .column("CLASS", |it| it.class.map_or_else(|| "-".to_owned(), String::from))
         .optional("MACHINE", |it| it.machine.as_ref())
         .print();
 }

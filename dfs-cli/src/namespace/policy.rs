@@ -22,8 +22,9 @@ pub(crate) fn run(verb: &PolicyVerb) -> Outcome {
 
 fn print(view: &PolicyView) {
     let profile = view.profile.map_or(String::new(), |name| format!(" ({name})"));
+    let class = view.class.map_or_default(|class| format!("; class: {class}"));
     output::line(&format!(
-        "{}: read {}, write {}{profile}; conflicts: {}; trash: {}",
+        "{}: read {}, write {}{profile}; conflicts: {}; trash: {}{class}",
         view.path, view.read, view.write, view.conflict, view.trash
     ));
 }

@@ -53,6 +53,20 @@ fn print(view: &PlanView) {
     output::line("");
     print_wrapped(&data);
     output::line("");
+    let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
+    crate::columns::Columns::of(&view.schemes)
+        .column("CLASS", |it| &it.class)
+        .column("SCHEME", |it| &it.scheme)
+        .column("DISK A BYTE", |it| format!("{:.2}", it.disk_bytes_per_byte))
+        .column("DISKS A PB", |it| {
+            or_dash(it.disks_per_petabyte.map(|it| it.to_string()))
+        })
+        .column("CAPACITY", |it| or_dash(it.capacity_bytes.map(output::bytes)))
+        .column("LOSS IN A YEAR", |it| {
+            it.lost_in_a_year.map_or_else(|| "too few disks".to_owned(), chance)
+        })
+        .print();
+    output::line("");
     if view.changes.is_empty() {
         output::line("Nothing to change: the cluster meets the target.");
         return;

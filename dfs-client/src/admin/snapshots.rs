@@ -131,7 +131,7 @@ impl AdminClient {
 
     async fn written_until(&self, since: &Snapshot, until: SnapshotId) -> Result<BTreeSet<DataId>> {
         let (mut table, mut all) = (self.table().await?, BTreeSet::new());
-        for chain in table.chains.keys().copied().collect::<Vec<_>>() {
+        for chain in table.replicated().map(|chain| chain.id).collect::<Vec<_>>() {
             let mut query = WrittenQuery {
                 chain,
                 volume: since.volume,
@@ -173,7 +173,7 @@ impl AdminClient {
     /// What only snapshots hold, in one replica.
     pub async fn snapshot_space(&self) -> Result<SnapshotSpace> {
         let (table, mut total) = (self.table().await?, SnapshotSpace::default());
-        let heads: BTreeSet<StorageId> = table.chains.values().filter_map(ChainInfo::head).collect();
+        let heads: BTreeSet<StorageId> = table.replicated().filter_map(ChainInfo::head).collect();
         for node in heads {
             let StorageResponse::SnapshotSpace(space) =
                 self.storage(&table, node, &StorageRequest::SnapshotSpace).await?

@@ -64,8 +64,8 @@ pub(super) fn members(table: &RoutingTable, ask: &Ask<'_>) -> Result<(Epoch, Vec
         version: table.version,
     })?;
     let needed = match ask.target {
-        Target::Head => ask.level.min_in_sync(),
-        Target::Reader { .. } | Target::Member(_) => ask.level.min_for_read(),
+        Target::Head => ask.chain.min_in_sync(ask.level),
+        Target::Reader { .. } | Target::Member(_) => ask.chain.min_for_read(ask.level),
     };
     let serving = chain.serving().count();
     if serving < needed {

@@ -173,7 +173,7 @@ impl Client {
             free_bytes = self.stat_fs(file.inode).await?.free_bytes;
         }
         let end = check_room((offset, bytes), length, free_bytes)?;
-        if end > file.layout.max_length_bytes() {
+        if end > file.layout().max_length_bytes() {
             return Err(too_big(&file, end));
         }
         if how == Allocation::KeepSize || end <= length {

@@ -188,13 +188,14 @@ impl Client {
             armed: true,
         };
         let (file, _) = mount.attach(&attributes, mount.deadline()).await?;
+        let mut may_write = true;
         if made == CreateOutcome::New {
             file.inner.lock().note_created();
         } else {
             opening.file = Some(Arc::clone(&file));
             match mount.move_to_chain(&file, mount.deadline()).await {
                 // The caller may still read it.
-                Err(error) if error.code == dfs_common::ErrorCode::AccessDenied => {}
+                Err(error) if error.code == dfs_common::ErrorCode::AccessDenied => may_write = false,
                 moved => moved?,
             }
             commit_length(mount, &file, mount.deadline()).await;
@@ -203,7 +204,7 @@ impl Client {
         let view = file.inner.lock().view(&attributes);
         let both = OpenMode {
             read: true,
-            write: !file.may_be_inline(),
+            write: may_write,
             ..OpenMode::default()
         };
         Ok((view, mount.add_handle(file, both, Some(attributes.change))))

@@ -72,6 +72,9 @@ async fn reopen(mount: &Arc<Mount>, id: FileHandleId) -> Result<()> {
         return Err(ended);
     }
     let (opening, attributes, _) = start_opening(mount, (old.file.inode, old.mode), deadline).await?;
+    if let Some(file) = opening.file.as_ref().filter(|_| old.mode.write) {
+        mount.move_to_chain(file, deadline).await?;
+    }
     // The chunks of a removed file may be gone already, and would read as zeros.
     let Some(file) = opening.file.clone().filter(|_| attributes.nlink > 0) else {
         return Err(ended);

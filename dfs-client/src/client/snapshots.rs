@@ -6,6 +6,7 @@
 use std::ops::Range;
 
 use dfs_common::clone::Holes;
+use dfs_common::inline::Placement;
 use dfs_common::units::{BLOCK_SIZE_BYTES, MAX_IO_SIZE_BYTES};
 use dfs_common::wire::namespace::{Attributes, FileAttributes, NamespaceAnswer, NamespaceRead};
 use dfs_common::wire::storage::RunsWanted;
@@ -17,6 +18,9 @@ use crate::leader::mismatch;
 use crate::mount::reason::Reason;
 use crate::mount::state::Reading;
 
+/// Mebibytes of a moved file.
+const COMPARED_AT_A_TIME: usize = 4;
+
 fn data_of(file: &Attributes) -> Result<&FileAttributes> {
     let data = file.file.as_ref().ok_or(Reason::NotRegular(file.inode))?;
     data.layout.check()?;
@@ -25,7 +29,7 @@ fn data_of(file: &Attributes) -> Result<&FileAttributes> {
 
 impl Client {
     /// The chains that have a file's first `length` bytes.
-    async fn chains_of(&self, layout: Layout, length: u64) -> Result<Vec<ChainId>> {
+    pub(crate) async fn chains_of(&self, layout: Layout, length: u64) -> Result<Vec<ChainId>> {
         let mount = self.mount();
         let routing = mount
             .chunks
@@ -57,10 +61,15 @@ impl Client {
         {
             return Ok(bytes);
         }
-        let stored = StoredData::own(file.inode, data.data, data.layout);
-        let (mut bytes, holes) = mount
-            .read_stored(reading, stored, offset..offset + size, mount.deadline())
-            .await?;
+        let (stored, range) = (
+            StoredData::own(file.inode, data.data, data.layout),
+            offset..offset + size,
+        );
+        let (mut bytes, holes) = if data.placement == Placement::Cold {
+            (vec![0; size as usize], range.into())
+        } else {
+            mount.read_stored(reading, stored, range, mount.deadline()).await?
+        };
         mount
             .fill_holes(reading, &data.layers, holes, (offset, &mut bytes), mount.deadline())
             .await?;
@@ -89,6 +98,9 @@ impl Client {
             if data.placement.is_in_metadata() {
                 return Ok(());
             }
+            if data_of(&earlier)?.data != data.data {
+                return self.compare_states((&earlier, file), each).await;
+            }
             // The chain had nothing then, so it does not count a hole as a change.
             if data_of(&earlier)?.placement.is_in_metadata() {
                 each(0..earlier.length_bytes.min(file.length_bytes));
@@ -103,6 +115,12 @@ impl Client {
                 .find_runs(own, file.length_bytes, RunsWanted::ChangedSince(since.slot()), each)
                 .await;
         }
+        self.find_data(file, each).await
+    }
+
+    pub(crate) async fn find_data(&self, file: &Attributes, mut each: impl FnMut(Range<u64>)) -> Result<()> {
+        let data = data_of(file)?;
+        let own = StoredData::own(file.inode, data.data, data.layout);
         if !data.sparse {
             each(0..file.length_bytes);
             return Ok(());
@@ -130,6 +148,37 @@ impl Client {
             }
         }
         self.find_runs(own, file.length_bytes, RunsWanted::First, each).await
+    }
+
+    /// After a move to another tier, no chain knows what has changed. The attributes would not do,
+    /// because a dead mount never reports its last writes.
+    async fn compare_states(
+        &self,
+        (earlier, later): (&Attributes, &Attributes),
+        mut each: impl FnMut(Range<u64>),
+    ) -> Result<()> {
+        let mut indexes = std::collections::BTreeSet::new();
+        for state in [earlier, later] {
+            let mut ranges = Vec::new();
+            self.find_data(state, |range| ranges.push(range)).await?;
+            let ranges = ranges.into_iter().map(|it| it.start..it.end.min(later.length_bytes));
+            indexes.extend(
+                ranges
+                    .filter(|it| !it.is_empty())
+                    .flat_map(|it| it.start >> 20..it.end.div_ceil(1 << 20)),
+            );
+        }
+        let differs = async |index: u64| {
+            let (before, after) =
+                tokio::try_join!(self.read_mebibyte(earlier, index), self.read_mebibyte(later, index))?;
+            Result::<_>::Ok((before != after).then_some(index << 20..(index << 20) + after.len() as u64))
+        };
+        for some in Vec::from_iter(indexes).chunks(COMPARED_AT_A_TIME) {
+            let found =
+                futures_util::future::try_join_all(some.iter().copied().map(&differs).collect::<Vec<_>>()).await?;
+            found.into_iter().flatten().for_each(&mut each);
+        }
+        Ok(())
     }
 
     async fn find_runs(

@@ -30,6 +30,7 @@ impl Client {
             return Ok(file
                 .layers
                 .top()
+                .filter(|top| !top.base.is_cold())
                 .map_or(0, |top| top.ranges.bytes())
                 .to_string()
                 .into_bytes());
@@ -44,7 +45,14 @@ impl Client {
             };
         }
         if is_policy(name) {
-            let attributes = self.attributes(inode).await?;
+            let mut attributes = self.attributes(inode).await?;
+            if let Some(file) = attributes
+                .file
+                .as_ref()
+                .filter(|_| name == dfs_common::policy::CLASS_ATTRIBUTE.as_bytes())
+            {
+                attributes.policy.class = self.tier_of(file).await?.class;
+            }
             return attributes.policy.attribute(name).map(String::into_bytes);
         }
         let name = name.to_vec();
@@ -74,6 +82,9 @@ impl Client {
         }
         if is_policy(name) {
             let change = PolicyChange::of_attribute(name, value)?;
+            if let Some(class @ Some(_)) = change.class {
+                self.use_tier(dfs_common::Tier::replicas(class)).await?;
+            }
             return self.set_policy(caller, inode, change).await;
         }
         let op = NamespaceOp::SetXattr {

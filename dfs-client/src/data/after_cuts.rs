@@ -59,7 +59,7 @@ impl Mount {
             let range = (run.first, run.blocks);
             for (at, (version, bytes)) in (0..).zip(self.read_blocks(file, chain, run.chunk, range, deadline).await?) {
                 let block = BlockIndex(run.first.0 + at);
-                let start = file.layout.block_start(run.chunk, block);
+                let start = file.layout().block_start(run.chunk, block);
                 if entry.written_as(run.chunk, block) == Some(version) {
                     continue;
                 }
@@ -102,7 +102,7 @@ impl Mount {
                 .into());
             }
         }
-        let start = |chunk, block| file.layout.block_start(chunk, block);
+        let start = |chunk, block| file.layout().block_start(chunk, block);
         file.inner.lock().kept_mut().punched(entry.number, &gone, start);
         Ok(())
     }
@@ -203,7 +203,7 @@ impl Mount {
         let Some(bytes) = uncovered(entry, newer, length) else {
             return self.ends_as_written(file, chain, entry, deadline).await;
         };
-        for run in plan(&file.layout, &bytes.extents) {
+        for run in plan(&file.layout(), &bytes.extents) {
             let range = (run.first, run.blocks());
             let found = self.read_blocks(file, chain, run.chunk, range, deadline).await?;
             // Zeros that were written are not a hole.
@@ -231,7 +231,7 @@ impl Mount {
         for run in &entry.runs {
             let range = (run.first, run.blocks);
             let block = |at: u32| BlockIndex(run.first.0 + at);
-            let start = |at: u32| file.layout.block_start(run.chunk, block(at));
+            let start = |at: u32| file.layout().block_start(run.chunk, block(at));
             if start(run.blocks) <= length {
                 continue;
             }
@@ -258,11 +258,11 @@ impl Mount {
         deadline: Instant,
     ) -> Result<bool> {
         for run in &entry.runs {
-            let start = |block| file.layout.block_start(run.chunk, BlockIndex(block));
+            let start = |block| file.layout().block_start(run.chunk, BlockIndex(block));
             if start(run.first.0 + run.blocks) <= removed.start || start(run.first.0) >= removed.end {
                 continue;
             }
-            let chunk = ChunkId::new(file.data, run.chunk);
+            let chunk = ChunkId::new(file.data(), run.chunk);
             let whose = (file.session, file.write_level);
             let found = self
                 .chunks

@@ -127,7 +127,7 @@ impl Mount {
             is_held,
             session: file.session,
             volume: file.volume,
-            max_length_bytes: file.layout.max_length_bytes(),
+            max_length_bytes: file.layout().max_length_bytes(),
             read_level: file.read_level,
             pages: &self.kernel_pages,
             now_ms: self.now_ms(),

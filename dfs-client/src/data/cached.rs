@@ -124,7 +124,7 @@ impl Mount {
         };
         let (wanted, mut runs, mut plain) = (first.0..first.0 + blocks, Vec::new(), BytesMut::new());
         for start in (first.0 / PIECE_BLOCKS * PIECE_BLOCKS..wanted.end).step_by(PIECE_BLOCKS as usize) {
-            let count = PIECE_BLOCKS.min(file.layout.blocks_per_chunk() - start);
+            let count = PIECE_BLOCKS.min(file.layout().blocks_per_chunk() - start);
             let piece = Box::pin(self.piece((cache, file), place, (BlockIndex(start), count), deadline));
             let Some((found, bytes)) = piece.await? else {
                 return Box::pin(direct()).await;

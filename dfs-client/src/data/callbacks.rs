@@ -149,6 +149,7 @@ impl Mount {
                     None => FileUse::Closed,
                 }
             }
+            CallbackKind::Leaving => self.note_leaving(inode).await,
             CallbackKind::FinishCloses => {
                 self.finish_closes(inode).await;
                 FileUse::Closed

@@ -32,7 +32,7 @@ impl Mount {
         cut: CutEpoch,
         deadline: Instant,
     ) -> Result<()> {
-        let layout = file.layout;
+        let layout = file.layout();
         let boundary = layout.chunk_of(length);
         let within = (length - layout.chunk_start(boundary)) as usize;
         let first_whole = if within == 0 { boundary } else { boundary.next() };
@@ -59,7 +59,7 @@ impl Mount {
                 }
             }
             None => {
-                for chain in self.chains(&file.layout, deadline).await? {
+                for chain in self.chains(&file.layout(), deadline).await? {
                     let (mount, file) = (Arc::clone(self), Arc::clone(file));
                     tasks.spawn(dfs_tasks::erased(trace::follow(async move {
                         mount.remove_range(&file, chain, (first_whole, cut), deadline).await
@@ -81,7 +81,7 @@ impl Mount {
             let (level, whose) = (file.write_level, (file.session, cut, file.volume));
             let removed = self
                 .chunks
-                .remove_range(chain, level, (file.inode, file.data), from, whose, deadline);
+                .remove_range(chain, level, (file.inode, file.data()), from, whose, deadline);
             let epoch = removed.await?;
             let whose = (file.session, file.inode);
             match self.chunks.sync(chain, level, (epoch, level), whose, deadline).await {
@@ -155,7 +155,7 @@ impl Mount {
                     // recorded base reveals that.
                     let spans = self.chunks.routing().kept_spans(chain, file.write_level);
                     let mut inner = file.inner.lock();
-                    inner.found(&file.layout, (chain, index, block), version, &base, &spans);
+                    inner.found(&file.layout(), (chain, index, block), version, &base, &spans);
                     inner.kept_mut().rewritten(&WrittenRun {
                         chunk: index,
                         first: block,
@@ -182,7 +182,7 @@ impl Mount {
         deadline: Instant,
     ) -> Result<ChunkVersion> {
         let chain = self.chain_of(file, index, deadline).await?;
-        let chunk = ChunkId::new(file.data, index);
+        let chunk = ChunkId::new(file.data(), index);
         let how = (file.write_level, Durability::Now);
         self.chunks
             .mutate(

@@ -178,6 +178,21 @@ impl Mount {
         set: Option<(Caller, SetAttributes)>,
         deadline: Instant,
     ) -> Result<Option<Attributes>> {
+        if file
+            .inner
+            .lock()
+            .attributes()
+            .file
+            .as_ref()
+            .is_some_and(|it| it.data != file.data())
+            && !file.is_quiet()
+        {
+            // Only writes that no close has acknowledged can be this late.
+            let lost = dfs_common::Error::from(crate::mount::reason::Reason::WritesOvertaken(file.inode));
+            self.session.losses.note(&lost);
+            file.inner.lock().lose_commit(lost.clone());
+            return Err(lost);
+        }
         let room = if self.session.holds(file.inode) {
             self.draw_growth(file, reason, deadline).await
         } else {

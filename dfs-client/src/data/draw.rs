@@ -171,7 +171,7 @@ impl Mount {
     ) -> Result<Option<QuotaReservation<'a>>> {
         let mut inner = file.inner.lock();
         let end = inner.end_of(offset, bytes);
-        if end > file.layout.max_length_bytes() {
+        if end > file.layout().max_length_bytes() {
             return Err(Reason::TooLong { inode: file.inode, end }.into());
         }
         if inner.owner() != owner {

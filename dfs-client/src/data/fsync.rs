@@ -181,7 +181,7 @@ impl Mount {
             .into_iter()
             .map(|(index, slab)| {
                 let offset = slab.offset();
-                let chain = file.chain_of(&table, file.layout.chunk_of(offset)).ok();
+                let chain = file.chain_of(&table, file.layout().chunk_of(offset)).ok();
                 (index, slab, chain)
             })
             .collect();
@@ -273,9 +273,9 @@ impl Mount {
         if planted::is(Bug::ForeignSyncSkipped) {
             return Ok(());
         }
-        let table = self.chunks.routing().with_table(file.layout.table, deadline).await?;
-        let last = file.layout.chunk_of(file.committed_length()).0;
-        let chains = file.layout.chains(&table.tables[&file.layout.table]);
+        let table = self.chunks.routing().with_table(file.layout().table, deadline).await?;
+        let last = file.layout().chunk_of(file.committed_length()).0;
+        let chains = file.layout().chains(&table.tables[&file.layout().table]);
         let chains: BTreeSet<ChainId> = chains.take(last as usize + 1).collect();
         let mut tasks = JoinSet::new();
         for &chain in chains.difference(known) {
@@ -295,12 +295,12 @@ impl Mount {
             .sync(chain, level, VOUCHES_FOR_NOTHING, whose, deadline)
             .await?;
         let table = self.chunks.routing().current();
-        for (index, version) in self.chunks.seen_of(file.data) {
+        for (index, version) in self.chunks.seen_of(file.data()) {
             let revived = table.chain(chain).map_or(Epoch(0), |info| info.revived);
             if version.epoch >= revived || file.chain_of(&table, index)? != chain {
                 continue;
             }
-            let chunk = ChunkId::new(file.data, index);
+            let chunk = ChunkId::new(file.data(), index);
             if self
                 .chunks
                 .lost_since(chain, (file.inode, chunk), version, file.session, deadline)

@@ -110,9 +110,15 @@ impl Mount {
                 pages.collect_stores(file, self.deadline()).await;
             }
             self.drain(file, deadline).await?;
-            let found = match what {
-                Seek::Data => self.next_data(file, offset, deadline).await?.filter(|&at| at < length),
-                Seek::Hole => Some(self.next_hole(file, offset, length, deadline).await?),
+            let found = loop {
+                let data = file.follow().0.data;
+                let found = match what {
+                    Seek::Data => self.next_data(file, offset, deadline).await?.filter(|&at| at < length),
+                    Seek::Hole => Some(self.next_hole(file, offset, length, deadline).await?),
+                };
+                if !self.has_left(file, data, deadline).await? {
+                    break found;
+                }
             };
             // If the session has ended in the meantime, the file may have been purged.
             self.check_lease(file).await?;

@@ -59,7 +59,7 @@ impl Mount {
         })
     }
 
-    /// Returns when the file is on its chains.
+    /// Returns when the file is on its chains, and cannot move to another tier while it stays open.
     pub(crate) fn move_to_chain<'a>(&'a self, file: &'a FileState, deadline: Instant) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             if file.may_be_inline() {
@@ -67,6 +67,10 @@ impl Mount {
                 self.copy_row(file, deadline).await?;
                 self.place(file, Placement::Chains, deadline).await?;
             }
+            if file.placement().is_read_only() && !planted::is(Bug::LeavingUnnoticed) {
+                self.place(file, Placement::Chains, deadline).await?;
+            }
+            file.follow();
             Ok(())
         })
     }
@@ -85,7 +89,7 @@ impl Mount {
 
     /// Returns when the block is durable on its chain, or another mount has finished the move.
     async fn copy_row(&self, file: &FileState, deadline: Instant) -> Result<()> {
-        let chunk = (file.inode, ChunkId::new(file.data, ChunkIndex(0)));
+        let chunk = (file.inode, ChunkId::new(file.data(), ChunkIndex(0)));
         let chain = self.chain_of(file, ChunkIndex(0), deadline).await?;
         // The row is on two disks.
         let level = file.write_level.max(Level::Quorum);

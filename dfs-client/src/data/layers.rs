@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use dfs_common::clone::Layers;
+use dfs_common::clone::{Layer, Layers};
 use dfs_common::ranges::ByteRanges;
 use dfs_common::units::BLOCK_SIZE_BYTES;
 use dfs_common::wire::storage::BlockRun;
@@ -85,6 +85,12 @@ impl Mount {
         for layer in &layers.0 {
             holes = holes.intersection(&layer.ranges);
             let Some(span) = holes.span() else { break };
+            if layer.base.is_cold() {
+                let cipher = above.as_ref().unwrap_or(reading.cipher);
+                return self
+                    .fill_cold(Reading { cipher, ..reading }, layer, &holes, (start, bytes), deadline)
+                    .await;
+            }
             let cipher = above
                 .as_ref()
                 .unwrap_or(reading.cipher)
@@ -109,6 +115,30 @@ impl Mount {
         Ok(())
     }
 
+    /// A cold base has no holes where it is shown, and no layer below it.
+    async fn fill_cold(
+        &self,
+        reading: Reading<'_>,
+        layer: &Layer,
+        holes: &ByteRanges,
+        (start, bytes): (u64, &mut [u8]),
+        deadline: Instant,
+    ) -> Result<()> {
+        let Some(all) = holes.span() else { return Ok(()) };
+        // Chunks between its ranges may not exist.
+        for part in layer.ranges.intersection(&all.into()).as_slice() {
+            let found = self.read_cold(reading, layer, part.clone(), deadline).await?;
+            for hole in holes.intersection(&part.clone().into()).as_slice() {
+                let within = |first: u64| (hole.start - first) as usize..(hole.end - first) as usize;
+                let found = found
+                    .get(within(part.start / BLOCK * BLOCK))
+                    .ok_or(ErrorCode::Corrupt)?;
+                bytes[within(start)].copy_from_slice(found);
+            }
+        }
+        Ok(())
+    }
+
     /// What the file shows of a block that it does not have itself, without padding.
     pub(super) async fn block_of_base(
         &self,
@@ -117,7 +147,7 @@ impl Mount {
         (chunk, block): (ChunkIndex, BlockIndex),
         deadline: Instant,
     ) -> Result<Vec<u8>> {
-        let start = file.layout.block_start(chunk, block);
+        let start = file.layout().block_start(chunk, block);
         let shown = layers
             .top()
             .map_or_default(|top| top.ranges.intersection(&(start..start + BLOCK).into()));
@@ -140,7 +170,8 @@ impl Mount {
         error: &Error,
         deadline: Instant,
     ) -> bool {
-        error.code == ErrorCode::StaleInode
+        // Purged shards look like damaged ones.
+        (error.code == ErrorCode::StaleInode || (error.code == ErrorCode::Corrupt && layers.cold().is_some()))
             && !layers.is_empty()
             && self.refresh(file, deadline).await.is_ok()
             && file.layers() != *layers

@@ -161,7 +161,7 @@ impl Mount {
         let punched = async {
             // A chunk without blocks must learn the epoch too, or a late write could bring back
             // what it has merged from the base.
-            let nothing = Mutation::truncate(file.layout.blocks_per_chunk());
+            let nothing = Mutation::truncate(file.layout().blocks_per_chunk());
             for (chunk, _) in before.into_iter().filter(|_| is_clone) {
                 self.cut_mutation(file, (chunk, cut), &nothing, Bytes::new(), deadline)
                     .await?;
@@ -211,8 +211,8 @@ impl Mount {
         let mut parts = Vec::new();
         while at < range.end && parts.len() < CHUNKS_TOGETHER {
             let data = self.next_data(file, at, deadline).await?.unwrap_or(range.end);
-            let chunk = file.layout.chunk_of(data);
-            at = file.layout.chunk_start(chunk.next()).min(range.end);
+            let chunk = file.layout().chunk_of(data);
+            at = file.layout().chunk_start(chunk.next()).min(range.end);
             if data < range.end {
                 parts.push((chunk, data..at));
             }
@@ -228,7 +228,7 @@ impl Mount {
         part: ByteRange,
         deadline: Instant,
     ) -> Result<()> {
-        let start = file.layout.chunk_start(place.0);
+        let start = file.layout().chunk_start(place.0);
         let (from, to) = (part.start - start, part.end - start);
         let (first, end) = (from.div_ceil(BLOCK), to / BLOCK);
         if first < end {

@@ -8,9 +8,12 @@
 //! before an open that found the file changed. The kernel has one page cache for all handles, so
 //! every handle must read data that is as new as the newest open promises (close-to-open).
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
+use dfs_common::clone::Layers;
+use dfs_common::inline::Placement;
 use dfs_common::units::{BLOCK_SIZE_BYTES, MAX_IO_SIZE_BYTES};
 use dfs_common::wire::storage::BlockRun;
 use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, ErrorCode, Result, StorageId};
@@ -20,13 +23,14 @@ use dfs_file::window::SEGMENT_SIZE_BYTES;
 use dfs_metrics::Count;
 use dfs_net::BoxFuture;
 use dfs_tasks::trace;
-use tokio::sync::watch;
+use tokio::sync::{SemaphorePermit, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::layers::holes_between;
 use super::truncate::LIVE_WRITER;
 use super::unseal::{open, open_received};
+use crate::chunks::StoredData;
 use crate::mount::read_ahead::{SEGMENT_AGE, Segment, SegmentReceiver, fetched};
 use crate::mount::reason::Reason;
 use crate::mount::state::{FileState, Reading};
@@ -38,7 +42,7 @@ const OVERDUE_MARGIN_MS: u64 = 500;
 /// A part of a read within one chunk, at most one I/O.
 #[derive(Clone, Copy, Debug)]
 struct Part {
-    chunk: ChunkId,
+    index: ChunkIndex,
     /// Offset in the chunk.
     offset: usize,
     length: usize,
@@ -288,7 +292,7 @@ impl Mount {
             return Ok(bytes.into());
         }
         let mut parts = Vec::new();
-        for span in file.layout.spans(offset, size) {
+        for span in file.layout().spans(offset, size) {
             let mut at = span.offset_bytes as usize;
             let end = at + span.length_bytes as usize;
             while at < end {
@@ -296,7 +300,7 @@ impl Mount {
                 // rounding.
                 let stop = ((at / BLOCK_SIZE_BYTES) * BLOCK_SIZE_BYTES + MAX_IO_SIZE_BYTES).min(end);
                 parts.push(Part {
-                    chunk: ChunkId::new(file.data, span.index),
+                    index: span.index,
                     offset: at,
                     length: stop - at,
                 });
@@ -325,44 +329,104 @@ impl Mount {
     }
 
     async fn fetch_part(&self, file: &FileState, part: Part, deadline: Instant) -> Result<Bytes> {
-        let room = super::waiting::timeout(deadline, self.in_flight.acquire_many(part.length as u32), || {
-            format!("read of inode {}: the requests before it have not finished", file.inode)
-        })
-        .await?;
         let first = part.offset / BLOCK_SIZE_BYTES;
-        let blocks = (part.offset + part.length).div_ceil(BLOCK_SIZE_BYTES) - first;
-        let chain = self.chain_of(file, part.chunk.index, deadline).await?;
-        let seen = self.chunks.seen(part.chunk);
-        let (runs, mut plain) = self
-            .open_cached(
-                file,
-                (chain, part.chunk),
-                (BlockIndex(first as u32), blocks as u32),
-                deadline,
-            )
-            .await?;
-        drop(room);
         let from = part.offset - first * BLOCK_SIZE_BYTES;
-        if runs.iter().map(BlockRun::data_size_bytes).sum::<usize>() < from + part.length {
-            // Another mount may have truncated the file since its length was known.
-            self.look_for_changes(file, deadline).await;
-            let start = file.layout.block_start(part.chunk.index, BlockIndex(first as u32));
-            let holes = holes_between(&file.layout, part.chunk.index, &runs, start..start + plain.len() as u64);
-            self.fill_holes(file.reading(), &file.layers(), holes, (start, &mut plain), deadline)
-                .await?;
-        }
+        let mut plain = loop {
+            let is_confirmed = file.placement().is_read_only() && self.confirm_placement(file, deadline).await;
+            let room = super::waiting::timeout(deadline, self.in_flight.acquire_many(part.length as u32), || {
+                format!("read of inode {}: the requests before it have not finished", file.inode)
+            })
+            .await?
+            .map_err(|_| Reason::Closing)?;
+            let (stored, placement, layers) = file.follow();
+            let start = stored.layout.block_start(part.index, BlockIndex(first as u32));
+            let bytes = start..start + (from + part.length) as u64;
+            let read = if is_confirmed && placement == Placement::Cold {
+                self.fetch_cold(file, &layers, bytes, deadline).await.map(Some)
+            } else {
+                self.fetch_blocks(file, (stored, room), bytes, deadline).await
+            };
+            match read {
+                Ok(Some(plain)) => break plain,
+                Err(error) if !self.has_left(file, stored.data, deadline).await.unwrap_or(false) => return Err(error),
+                Ok(None) | Err(_) => {}
+            }
+        };
         // The session may have ended while the read waited. A removed file is purged then, and
         // what is missing of it would look like holes.
         self.check_lease(file).await?;
+        plain.truncate(from + part.length);
+        plain.advance(from);
+        Ok(plain.freeze())
+    }
+
+    /// Like [`Self::fetch_blocks`], for a file that has no blocks of its own.
+    async fn fetch_cold(
+        &self,
+        file: &FileState,
+        layers: &Layers,
+        bytes: Range<u64>,
+        deadline: Instant,
+    ) -> Result<BytesMut> {
+        if let Some(layer) = layers.cold().filter(|it| {
+            it.ranges
+                .first_from(bytes.start)
+                .is_some_and(|it| it.start == bytes.start && it.end >= bytes.end)
+        }) {
+            return self.read_cold(file.reading(), layer, bytes, deadline).await;
+        }
+        let mut plain = BytesMut::zeroed((bytes.end - bytes.start) as usize);
+        self.fill_holes(
+            file.reading(),
+            layers,
+            bytes.clone().into(),
+            (bytes.start, &mut plain),
+            deadline,
+        )
+        .await?;
+        Ok(plain)
+    }
+
+    /// At least these bytes, which begin with a block and lie within one chunk. `None`: the file
+    /// has moved meanwhile, so its holes mean nothing.
+    async fn fetch_blocks(
+        &self,
+        file: &FileState,
+        (stored, room): (StoredData, SemaphorePermit<'_>),
+        bytes: Range<u64>,
+        deadline: Instant,
+    ) -> Result<Option<BytesMut>> {
+        let (layout, length) = (stored.layout, (bytes.end - bytes.start) as usize);
+        let chunk = ChunkId::new(stored.data, layout.chunk_of(bytes.start));
+        let chain = self.chunks.routing().chain_of(layout, chunk.index, deadline).await?;
+        let (seen, blocks) = (self.chunks.seen(chunk), length.div_ceil(BLOCK_SIZE_BYTES) as u32);
+        let (runs, mut plain) = self
+            .open_cached(file, (chain, chunk), (layout.block_of(bytes.start), blocks), deadline)
+            .await?;
+        drop(room);
+        if runs.iter().map(BlockRun::data_size_bytes).sum::<usize>() < length {
+            // Another mount may have truncated the file since its length was known.
+            self.look_for_changes(file, deadline).await;
+            let layers = file.layers();
+            if self.has_left(file, stored.data, deadline).await? {
+                return Ok(None);
+            }
+            let holes = holes_between(
+                &layout,
+                chunk.index,
+                &runs,
+                bytes.start..bytes.start + plain.len() as u64,
+            );
+            self.fill_holes(file.reading(), &layers, holes, (bytes.start, &mut plain), deadline)
+                .await?;
+        }
         let is_news = |run: &BlockRun| seen.is_none_or(|seen| run.version > seen);
         if runs.iter().any(is_news) && self.session.may_grow(file.inode).is_none() {
             // An fsync must cover what its caller may have read, even if no change has announced
             // it.
             file.inner.lock().note_unannounced_data();
         }
-        plain.truncate(from + part.length);
-        plain.advance(from);
-        Ok(plain.freeze())
+        Ok(Some(plain))
     }
 
     /// Reads one block without padding, and its version: the base of a partially written block.
@@ -389,7 +453,7 @@ impl Mount {
         deadline: Instant,
     ) -> BoxFuture<'a, Result<Vec<VersionedBlock>>> {
         Box::pin(async move {
-            let chunk = ChunkId::new(file.data, index);
+            let chunk = ChunkId::new(file.data(), index);
             let latest = self
                 .chunks
                 .read_latest(

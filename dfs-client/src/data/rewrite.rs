@@ -202,7 +202,7 @@ impl Mount {
                 return self.look_for(&replay, entries).await;
             };
             for slab in slabs.values() {
-                for mut run in plan(&file.layout, &slab.extents) {
+                for mut run in plan(&file.layout(), &slab.extents) {
                     while !self.replay_run(&replay, &mut run).await? {
                         if Instant::now() >= deadline {
                             return Err(Reason::RewriteOvertaken(file.inode).into());
@@ -248,7 +248,7 @@ impl Mount {
             match fate(found, ours, spans) {
                 Fate::There => {}
                 Fate::Cut => {
-                    let start = file.layout.block_start(run.chunk, block);
+                    let start = file.layout().block_start(run.chunk, block);
                     file.inner.lock().kept_mut().overlay((run.chunk, block, start), &base);
                     run.leave(block, base.len());
                     run.merge(block, &base);
@@ -327,6 +327,6 @@ impl Mount {
 
 /// How many bytes of a block lie before this offset.
 fn uncut_bytes(file: &FileState, uncut_to: u64, chunk: ChunkIndex, block: BlockIndex) -> usize {
-    let uncut = uncut_to.saturating_sub(file.layout.block_start(chunk, block));
+    let uncut = uncut_to.saturating_sub(file.layout().block_start(chunk, block));
     uncut.min(BLOCK_SIZE_BYTES as u64) as usize
 }

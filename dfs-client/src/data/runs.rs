@@ -48,7 +48,7 @@ impl Mount {
         let _room = timeout(deadline, self.in_flight.acquire_many(permits), no_room).await?;
         self.session.leased(deadline).await?;
         self.check_session(file)?;
-        let runs = plan(&file.layout, &slab.extents).into_iter();
+        let runs = plan(&file.layout(), &slab.extents).into_iter();
         let writes = runs.map(|run| Box::pin(self.write_run(file, (slab, run), durability, deadline)));
         join_all(writes).await.into_iter().collect()
     }
@@ -149,7 +149,7 @@ impl Mount {
         let spans = self.chunks.routing().kept_spans(chain, file.write_level);
         let mut inner = file.inner.lock();
         let note = |(&BlockCondition { block, version }, base): (&BlockCondition, &Vec<u8>)| {
-            inner.found(&file.layout, (chain, chunk, block), version, base, &spans);
+            inner.found(&file.layout(), (chain, chunk, block), version, base, &spans);
             Base {
                 block,
                 version,
@@ -168,7 +168,7 @@ impl Mount {
         error: Error,
         deadline: Instant,
     ) -> Result<()> {
-        let end = file.layout.block_start(run.chunk, run.first) + run.data.len() as u64;
+        let end = file.layout().block_start(run.chunk, run.first) + run.data.len() as u64;
         if file.is_within_right(end) {
             self.refresh(file, deadline).await
         } else {
@@ -216,7 +216,7 @@ impl Mount {
         length: usize,
         deadline: Instant,
     ) -> Result<()> {
-        let end = file.layout.block_start(index, block) + length as u64;
+        let end = file.layout().block_start(index, block) + length as u64;
         if length == 0 || end <= file.stable_length() {
             return Ok(());
         }
@@ -257,7 +257,7 @@ impl Mount {
         file.cipher
             .seal(run.chunk, run.first, &run.data, &self.nonces, &mut sealed)
             .map_err(Error::from)?;
-        let chunk = ChunkId::new(file.data, run.chunk);
+        let chunk = ChunkId::new(file.data(), run.chunk);
         let how = (file.write_level, durability);
         self.chunks
             .mutate(
@@ -284,7 +284,7 @@ impl Mount {
     ) -> Result<(ChunkVersion, Vec<u8>)> {
         if from == BaseFrom::Memory {
             let inner = file.inner.lock();
-            let start = file.layout.block_start(chunk, block);
+            let start = file.layout().block_start(chunk, block);
             // Beyond the end it is useless, because the file was truncated since.
             if let Some(tail) = inner.tail()
                 && tail.chunk == chunk
@@ -302,7 +302,7 @@ impl Mount {
 
     /// The chain of a chunk, once the file's chain table is known.
     pub(super) async fn chain_of(&self, file: &FileState, index: ChunkIndex, deadline: Instant) -> Result<ChainId> {
-        let table = self.chunks.routing().with_table(file.layout.table, deadline).await?;
+        let table = self.chunks.routing().with_table(file.layout().table, deadline).await?;
         file.chain_of(&table, index)
     }
 }

@@ -47,7 +47,7 @@ fn is_shareable(source: &FileState, target: &FileState, range: &Range<u64>, how:
     let (bytes, length) = (range.end.saturating_sub(range.start), source.length());
     let is_worth = sharing == Sharing::Always || bytes >= length.clamp(SHORTEST_BYTES, SHORTEST_PART_BYTES);
     let fits = match target.layers().top() {
-        Some(top) => top.base.data == source.data,
+        Some(top) => top.base.data == source.data(),
         None => is_worth,
     };
     let is_appended = range.start >= target.length() && range.start.is_multiple_of(BLOCK_SIZE_BYTES as u64);
@@ -68,6 +68,7 @@ impl Mount {
         how: (Sharing, SourceVolume),
     ) -> BoxFuture<'a, Result<Option<u64>>> {
         Box::pin(async move {
+            source.follow();
             let within = || range.start..range.end.min(source.length());
             if !is_shareable(source, target, &within(), how) {
                 return Ok(None);
@@ -89,7 +90,7 @@ impl Mount {
             };
             let share = Share {
                 base,
-                key: target.cipher.wrap_base(&source.cipher)?,
+                key: target.cipher.wrap_base(&source.cipher, base.data)?,
                 range: range.clone(),
                 cut,
                 mtime: self.session.file_clock.now(),
@@ -143,11 +144,15 @@ impl Mount {
                 .runs
                 .is_empty())
         };
-        let routing = self.chunks.routing().with_table(source.layout.table, deadline).await?;
-        let last = source.layout.chunk_of(source.length());
+        let routing = self
+            .chunks
+            .routing()
+            .with_table(source.layout().table, deadline)
+            .await?;
+        let last = source.layout().chunk_of(source.length());
         let chains = source
-            .layout
-            .chains(&routing.tables[&source.layout.table])
+            .layout()
+            .chains(&routing.tables[&source.layout().table])
             .take(last.0 as usize + 1);
         let answers = try_join_all(chains.map(is_current).collect::<Vec<_>>()).await?;
         Ok(answers.into_iter().all(|is_current| is_current).then_some(base))

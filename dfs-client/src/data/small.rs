@@ -31,6 +31,7 @@ impl Mount {
         let (file, length_bytes) = (attributes.file.as_ref()?, attributes.length_bytes);
         file.layout.check().ok()?;
         if file.placement.is_in_metadata()
+            || file.placement == dfs_common::inline::Placement::Cold
             || !(1..=SMALL_FILE_BYTES).contains(&length_bytes)
             || file.layout.chunk_of(length_bytes - 1).0 != 0
         {

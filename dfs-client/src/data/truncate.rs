@@ -56,7 +56,7 @@ impl Mount {
         deadline: Instant,
     ) -> BoxFuture<'a, Result<Attributes>> {
         Box::pin(async move {
-            if length > file.layout.max_length_bytes() {
+            if length > file.layout().max_length_bytes() {
                 return Err(too_big(file, length));
             }
             self.move_to_chain(file, deadline).await?;
@@ -292,14 +292,14 @@ impl Mount {
     /// Where the file's data ends on its chains. Checks only the chunk of `length` and later ones,
     /// and returns 0 if they have no data.
     async fn data_end(self: &Arc<Self>, file: &Arc<FileState>, length: u64, deadline: Instant) -> Result<u64> {
-        let from = file.layout.chunk_of(length);
+        let from = file.layout().chunk_of(length);
         let mut questions = JoinSet::new();
-        for chain in self.chains(&file.layout, deadline).await? {
+        for chain in self.chains(&file.layout(), deadline).await? {
             let (mount, file) = (Arc::clone(self), Arc::clone(file));
             questions.spawn(trace::follow(async move {
                 mount
                     .chunks
-                    .file_end(chain, (file.inode, file.data), from, deadline)
+                    .file_end(chain, (file.inode, file.data()), from, deadline)
                     .await
             }));
         }
@@ -310,11 +310,11 @@ impl Mount {
                 error,
             })??;
             if let Some((chunk, bytes)) = answer {
-                let bytes = bytes.min(file.layout.chunk_size_bytes);
-                end = end.max(file.layout.chunk_start(chunk) + u64::from(bytes));
+                let bytes = bytes.min(file.layout().chunk_size_bytes);
+                end = end.max(file.layout().chunk_start(chunk) + u64::from(bytes));
             }
         }
-        Ok(end.min(file.layout.max_length_bytes()))
+        Ok(end.min(file.layout().max_length_bytes()))
     }
 
     /// Begins a new truncation epoch, in which the chains refuse what other mounts have in flight.

@@ -67,7 +67,7 @@ impl Mount {
             let now_ms = self.now_ms();
             let alone = self.session.may_grow(file.inode).is_some();
             next = {
-                let chain = file.chain_of(&self.chunks.routing().current(), file.layout.chunk_of(slab.offset()));
+                let chain = file.chain_of(&self.chunks.routing().current(), file.layout().chunk_of(slab.offset()));
                 let mut inner = file.inner.lock();
                 inner.slab_done(index);
                 let waiting = inner.kept().uncommitted_bytes();
@@ -201,7 +201,7 @@ pub(crate) fn too_big(file: &FileState, end: u64) -> Error {
     Reason::BeyondLayout {
         inode: file.inode,
         end,
-        max: file.layout.max_length_bytes(),
+        max: file.layout().max_length_bytes(),
     }
     .into()
 }

@@ -19,6 +19,7 @@ pub(super) fn describe(op: &NamespaceOp) -> String {
         } => format!("set length of inode {inode} to {length_bytes}"),
         NamespaceOp::Atomic(atomic) => format!("commit of {} changes", atomic.steps.len()),
         NamespaceOp::Place { inode, .. } => format!("move of inode {inode} to its chain"),
+        NamespaceOp::Move { inode, .. } => format!("move of inode {inode} to another tier"),
         NamespaceOp::Share { inode, .. } => format!("clone into inode {inode}"),
         NamespaceOp::CommitWrite { inode, .. } => format!("commit of writes to inode {inode}"),
         NamespaceOp::SetXattr { inode, .. } | NamespaceOp::RemoveXattr { inode, .. } => {

@@ -333,6 +333,7 @@ impl HoldTable {
             | NamespaceOp::RemoveXattr { inode, .. }
             | NamespaceOp::SetAccess { inode, .. }
             | NamespaceOp::Share { inode, .. } | NamespaceOp::Place { inode, .. }
+            | NamespaceOp::Move { inode, .. }
             | NamespaceOp::SetPolicy { inode, .. } => self.drop_inode(*inode),
             NamespaceOp::Restore { id, .. } => self.drop_inode(id.inode),
             NamespaceOp::Create { .. }

@@ -65,6 +65,10 @@ impl OpenSet {
         self.counts.contains_key(&inode)
     }
 
+    pub(crate) fn count(&self, inode: InodeId) -> usize {
+        self.counts.get(&inode).map_or(0, |&count| count as usize)
+    }
+
     pub(crate) fn next_report(&mut self) -> OpenReport {
         self.report += 1;
         let changed = std::mem::take(&mut self.changed);

@@ -237,6 +237,11 @@ impl Session {
         }
     }
 
+    /// How many handles and calls have the inode open.
+    pub(crate) fn openers(&self, inode: InodeId) -> usize {
+        self.opens.lock().count(inode)
+    }
+
     async fn renewed(&self, old: SessionId, deadline: Instant) -> Result<()> {
         let mut life = self.life.subscribe();
         self.expired.notify_one();

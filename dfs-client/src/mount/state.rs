@@ -8,6 +8,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use dfs_common::clone::Layers;
+use dfs_common::inline::Placement;
 use dfs_common::{
     ChainId, ChunkIndex, CutEpoch, DataId, InodeId, Layout, Level, Owner, Result, RoutingTable, SessionId,
     SnapshotSlot, VolumeId,
@@ -49,8 +50,9 @@ pub(crate) struct Reading<'a> {
 
 pub(crate) struct FileState {
     pub(crate) inode: InodeId,
-    pub(crate) data: DataId,
-    pub(crate) layout: Layout,
+    /// The data id and layout. They change when the file moves to another tier, which it never does
+    /// while it is open for writing.
+    pub(crate) body: Mutex<(DataId, Layout)>,
     pub(crate) read_level: Level,
     pub(crate) write_level: Level,
     pub(crate) cipher: Arc<BlockCipher>,
@@ -76,33 +78,59 @@ pub(crate) struct FileState {
 }
 
 impl FileState {
+    pub(crate) fn data(&self) -> DataId {
+        self.body.lock().0
+    }
+
+    pub(crate) fn layout(&self) -> Layout {
+        self.body.lock().1
+    }
+
+    /// Follows a move that the known attributes show, and returns where the bytes are.
+    pub(crate) fn follow(&self) -> (StoredData, Placement, Layers) {
+        let inner = self.inner.lock();
+        let file = inner.attributes().file.as_ref();
+        if let Some(file) = file.filter(|_| inner.is_committed()) {
+            *self.body.lock() = (file.data, file.layout);
+        }
+        let (placement, layers) = file.map_or_default(|file| (file.placement, file.layers.clone()));
+        (self.stored(), placement, layers)
+    }
+
     pub(crate) fn chain_of(&self, table: &RoutingTable, index: ChunkIndex) -> Result<ChainId> {
+        let layout = self.layout();
         table
             .tables
-            .get(&self.layout.table)
-            .and_then(|chains| self.layout.chain_of(chains, index))
+            .get(&layout.table)
+            .and_then(|chains| layout.chain_of(chains, index))
             .ok_or_else(|| {
                 Reason::NoChainTable {
                     inode: self.inode,
-                    table: self.layout.table,
+                    table: layout.table,
                     version: table.version,
                 }
                 .into()
             })
     }
 
-    pub(crate) const fn stored(&self) -> StoredData {
-        StoredData::own(self.inode, self.data, self.layout)
+    pub(crate) fn stored(&self) -> StoredData {
+        let (data, layout) = *self.body.lock();
+        StoredData::own(self.inode, data, layout)
+    }
+
+    /// As far as this mount knows.
+    pub(crate) fn placement(&self) -> Placement {
+        self.inner
+            .lock()
+            .attributes()
+            .file
+            .as_ref()
+            .map_or_default(|file| file.placement)
     }
 
     /// It may have moved to its chain since this mount has last looked.
     pub(crate) fn may_be_inline(&self) -> bool {
-        let inner = self.inner.lock();
-        inner
-            .attributes()
-            .file
-            .as_ref()
-            .is_some_and(|file| file.placement.is_in_metadata())
+        self.placement().is_in_metadata()
     }
 
     pub(crate) fn layers(&self) -> Layers {

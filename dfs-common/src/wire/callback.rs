@@ -19,6 +19,9 @@ pub enum CallbackKind {
     },
     /// Those that have locked the file or run it release what their closed descriptors had.
     FinishCloses,
+    /// The file is about to move to another tier. Those that have it open answer `Closed` if they
+    /// only read it, and know from then on that it is leaving. From protocol 37 on.
+    Leaving,
 }
 
 /// A mount asks the leader to call the others.

@@ -23,9 +23,17 @@ pub struct FileAttributes {
     pub sparse: bool,
     pub layers: Layers,
     pub placement: Placement,
+    /// The data id that the file had before its first move to another tier.
+    pub origin: Option<DataId>,
 }
 
 impl FileAttributes {
+    /// The data id to which the file's key and seals are bound. It never changes, while `data`
+    /// does when the file moves to another tier.
+    pub fn identity(&self) -> DataId {
+        self.origin.unwrap_or(self.data)
+    }
+
     #[must_use]
     pub const fn holes(&self) -> Holes {
         if self.sparse { Holes::Possible } else { Holes::None }
@@ -48,13 +56,19 @@ impl From<Stored> for FileAttributes {
             sparse: backing.holes == Holes::Possible,
             layers: backing.layers,
             placement: backing.placement,
+            origin: backing.origin,
         }
     }
 }
 
 impl Serialize for FileAttributes {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let backing = BackingRef(self.holes(), &self.layers, self.placement);
+        let backing = BackingRef {
+            holes: self.holes(),
+            layers: &self.layers,
+            placement: self.placement,
+            origin: self.origin,
+        };
         (
             self.data,
             self.layout,
@@ -81,8 +95,11 @@ impl fmt::Debug for FileAttributes {
             .field("cuts", &self.cuts)
             .field("sparse", &self.sparse)
             .field("layers", &self.layers);
-        if self.placement.is_in_metadata() {
+        if self.placement != Placement::Chains {
             fields.field("placement", &self.placement);
+        }
+        if let Some(origin) = &self.origin {
+            fields.field("origin", origin);
         }
         fields.finish()
     }

@@ -248,6 +248,8 @@ pub enum MetaRequest {
     List(super::listing::ListRequest),
     /// Hosts and administrators.
     Visit(Box<super::visit::Visit>),
+    /// Hosts and administrators.
+    Tier(super::tiering::TierRequest),
 }
 
 /// Programs that a session runs from one file: since the start with this number, or until the end
@@ -381,6 +383,7 @@ pub enum MetaResponse {
     Inline(super::inline::InlineAnswer),
     List(super::listing::ListAnswer),
     Imported(super::import::ImportOutcome),
+    Tier(super::tiering::TierAnswer),
 }
 
 impl MetaResponse {

@@ -47,6 +47,7 @@ pub mod routing;
 pub mod snapshots;
 mod status;
 pub mod storage;
+pub mod tiering;
 pub mod transaction;
 pub mod trash;
 pub mod update;

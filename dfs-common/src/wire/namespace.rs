@@ -210,9 +210,16 @@ pub enum NamespaceOp {
     /// Commits a transaction.
     Atomic(Box<super::transaction::Atomic>),
     /// Takes a step in the move of an inline file to its chain, unless the file is that far.
+    /// `Chains` also makes a cold or leaving file writable.
     Place {
         inode: InodeId,
         placement: crate::inline::Placement,
+    },
+    /// Takes a step in the move of a file to another tier. Only hosts may.
+    Move {
+        inode: InodeId,
+        change: u64,
+        step: super::tiering::MoveStep,
     },
 }
 
@@ -270,6 +277,7 @@ impl NamespaceOp {
             | Self::Restore { .. }
             | Self::SetAccess { .. }
             | Self::Share { .. }
+            | Self::Move { .. }
             | Self::SetXattr { .. } => true,
             Self::Atomic(atomic) => atomic.takes_room(),
             Self::Unlink { .. }
@@ -310,6 +318,7 @@ impl NamespaceOp {
             | Self::SetAccess { inode, .. }
             | Self::Share { inode, .. }
             | Self::Place { inode, .. }
+            | Self::Move { inode, .. }
             | Self::SetPolicy { inode, .. } => Some(inode),
             Self::Restore { id, .. } => Some(id.inode),
             // Locks are not attributes.
@@ -358,6 +367,7 @@ impl NamespaceOp {
             | Self::SetAccess { .. }
             | Self::Share { .. }
             | Self::Place { .. }
+            | Self::Move { .. }
             | Self::Lock { .. }
             | Self::Unlock { .. }
             | Self::ReturnLocks { .. }

@@ -78,6 +78,7 @@ pub struct Changes {
     pub tables: BTreeSet<ChainTableId>,
     pub nodes: BTreeSet<StorageId>,
     pub locations: BTreeSet<NodeName>,
+    pub classes: bool,
 }
 
 impl Changes {
@@ -104,6 +105,7 @@ impl Changes {
             tables: differing(&old.tables, &new.tables),
             nodes: differing(&old.nodes, &new.nodes),
             locations: differing(&old.locations, &new.locations),
+            classes: old.classes != new.classes,
         }
     }
 
@@ -188,6 +190,7 @@ impl RoutingHistory {
             write_floor: table.write_floor,
             locations,
             timing: table.timing,
+            classes: table.classes.clone(),
         };
         Some(RoutingUpdate {
             since: known,

@@ -263,6 +263,12 @@ pub enum StorageRequest {
     /// From a client or a predecessor. Each write is checked and answered as if it had come alone.
     /// Their payloads follow each other.
     Writes(Vec<BatchedWrite>),
+    /// From another member of the erasure set: the shards that this serving member has, after
+    /// those of this chunk of a file. From protocol 37 on.
+    Shards {
+        chain: ChainId,
+        after: Option<ChunkId>,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -509,6 +515,11 @@ pub enum StorageResponse {
     Rechecking,
     /// One for each write, in order.
     Writes(Vec<Result<WriteAnswer, Error>>),
+    /// The chunks of files to which the shards belong, and where the next page begins.
+    Shards {
+        chunks: Vec<ChunkId>,
+        more_after: Option<ChunkId>,
+    },
 }
 
 /// Progress and findings of a node's scrub.

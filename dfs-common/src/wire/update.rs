@@ -118,6 +118,7 @@ pub enum Update {
     Removal(InodeId, super::removal::RemovalAction),
     /// Administrators.
     ImportUsers(Vec<super::import::ImportedUser>),
+    Tier(super::tiering::TierChange),
 }
 
 /// Asks for an allowance: by how much the files of one owner in a volume may grow before the

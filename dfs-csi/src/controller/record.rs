@@ -20,7 +20,7 @@ const OF_SIDECARS: &str = "csi.storage.k8s.io/";
 
 /// These are options of `dfs volume create` and `dfs policy set`.
 pub(super) const OF_VOLUME: [&str; 2] = ["inodes", "owner"];
-pub(super) const OF_POLICY: [&str; 3] = ["profile", "read", "write"];
+pub(super) const OF_POLICY: [&str; 4] = ["profile", "read", "write", "class"];
 const SOURCE_DATA: &str = "sourceData";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,6 +30,7 @@ pub(super) struct Parameters(BTreeMap<String, String>);
 impl Parameters {
     pub(super) fn of_volume(given: &BTreeMap<String, String>) -> Result<Self, String> {
         let parameters = Self::among(given, &[&OF_VOLUME[..], &OF_POLICY, &[SOURCE_DATA]].concat())?;
+        parameters.class().map_err(|error| error.detail)?;
         match parameters.0.get(SOURCE_DATA).map(String::as_str) {
             None | Some("share" | "copy") => Ok(parameters),
             Some(other) => Err(format!("{SOURCE_DATA} is share or copy, not {other:?}")),
@@ -51,6 +52,13 @@ impl Parameters {
 
     pub(super) fn has(&self, key: &str) -> bool {
         self.0.contains_key(key)
+    }
+
+    /// The class of the disks. `None`: any.
+    pub(super) fn class(&self) -> dfs_common::Result<Option<dfs_common::ClassName>> {
+        self.0
+            .get("class")
+            .map_or(Ok(None), |text| dfs_common::ClassName::or_any(text))
     }
 
     pub(super) fn options(&self, keys: &[&str]) -> Vec<String> {

@@ -106,7 +106,20 @@ impl Controller {
         {
             return Ok(Capacity { bytes: 0 });
         }
+        let class = Parameters::of_volume(&request.parameters)
+            .ok()
+            .and_then(|it| it.class().ok().flatten());
         self.call(Lane::Short, |cluster| {
+            if let Some(class) = class {
+                let all = wait(cluster.admin.class_list(&dfs_admin::Empty {}))?;
+                let free = all
+                    .iter()
+                    .find(|it| it.class == class.as_str())
+                    .and_then(|it| it.free_bytes);
+                return Ok(Capacity {
+                    bytes: free.map_or(0, signed),
+                });
+            }
             let found = wait(async { Ok(cluster.admin.files().await?.stat_fs(InodeId::ROOT).await?) })?;
             Ok(Capacity {
                 bytes: signed(found.free_bytes),

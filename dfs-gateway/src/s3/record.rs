@@ -50,7 +50,7 @@ pub(super) fn stamp_of(attributes: &Attributes) -> Stamp {
     attributes
         .file
         .as_ref()
-        .map_or_else(Stamp::default, |file| stamp((file.data, file.versions.sum())))
+        .map_or_else(Stamp::default, |file| stamp((file.identity(), file.versions.sum())))
 }
 
 pub(super) fn may_read(attributes: &Attributes) -> bool {

@@ -6,7 +6,7 @@ use dfs_common::wire::meta::{Heartbeat, KeepAlive, KeepAliveAnswer, MetaResponse
 use dfs_common::{ChainId, Epoch, Incarnation, InodeId, NodeName, Result, SessionId, StorageId};
 use tokio::sync::oneshot;
 
-use super::leader::{Bystanders, Revision, SessionReport, SoftStatus};
+use super::leader::{AwaitedReports, Bystanders, Revision, SessionReport, SoftStatus, Turn};
 
 /// Requests that may wait for the owner. It answers each within microseconds, so a full queue means
 /// that the owner is stuck.
@@ -53,6 +53,9 @@ pub(super) enum Ask {
     Purgeable(Vec<InodeId>, Bystanders, oneshot::Sender<Purgeable>),
     /// For each of these files, the sessions that may have it open.
     Openers(Vec<InodeId>, oneshot::Sender<Vec<Vec<SessionId>>>),
+    /// The sessions that have yet to report what they had open at the first call, which passes
+    /// `None`.
+    Reports(Option<Turn>, oneshot::Sender<AwaitedReports>),
     /// Whether every storage node knows all sessions that had ended at the first call. The first
     /// call passes `None`; its answer contains the revision for the following calls.
     Fenced(Option<Revision>, oneshot::Sender<(Revision, bool)>),

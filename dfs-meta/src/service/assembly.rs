@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use dfs_common::wire::namespace::StatFs;
+use dfs_chain::Usage;
 use dfs_common::{ClusterId, MetaId, RoutingTable};
 use dfs_consensus::Consensus;
 use parking_lot::Mutex;
@@ -47,7 +47,7 @@ pub(super) struct Parts {
 /// Starts the background tasks and returns what requests need.
 pub(super) fn assemble(parts: Parts, nodes: Nodes, tasks: &TaskTracker, shutdown: &CancellationToken) -> Arc<Shared> {
     let (owner, asks) = mpsc::channel(QUEUE_MAX);
-    let (usage, usage_seen) = watch::channel(StatFs::default());
+    let (usage, usage_seen) = watch::channel(Usage::default());
     let shared = Arc::new(Shared {
         cluster: parts.cluster,
         me: parts.me,

@@ -137,6 +137,10 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
         MetaRequest::AwaitedLock(awaited) => namespace::awaited_lock(shared, &awaited, time).await,
         MetaRequest::Recalls(question) => standby::recalls(shared, peer, question, time).await,
         MetaRequest::WriteLease(request) => shared.write_lease(request, time).await.map(MetaResponse::WriteLease),
+        // Only the leader itself asks this, and not under protocol 36.
+        MetaRequest::CallBack(it) if it.kind == dfs_common::wire::callback::CallbackKind::Leaving => {
+            Err(BadMessage.into())
+        }
         MetaRequest::CallBack(request) => shared.call_back(request, time).await.map(MetaResponse::CalledBack),
         MetaRequest::CallbackDone(done) => administered(shared.callback_done(&done)),
         MetaRequest::Leases { top, path } => shared.leases_at(top, &path).map(MetaResponse::Leases),
@@ -187,6 +191,9 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
         MetaRequest::Inline(session, request) => inline::answer(shared, (peer, session), request, time).await,
         MetaRequest::List(request) => listing::answer(shared, peer, request).await,
         MetaRequest::Visit(visit) => visits::answer(shared, *visit, time).await,
+        MetaRequest::Tier(request) => super::files::tiering::answer(shared, request, time)
+            .await
+            .map(MetaResponse::Tier),
         MetaRequest::Feeds => events::feeds(shared).await,
         MetaRequest::Transaction(request) => super::files::transactions::answer(shared, request, time).await,
         MetaRequest::Gateway(request) => super::access::gateways::answer(shared, request).await,

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use dfs_chain::Usage;
 use dfs_common::wire::meta::{Heartbeat, HeartbeatAnswer, KeepAlive, KeepAliveAnswer, MetaResponse};
-use dfs_common::wire::namespace::StatFs;
 use dfs_common::{ChainId, Epoch, ErrorCode, InodeId, MemberState, NodeName, Rest, Result, RoutingTable, StorageId};
 use dfs_net::BoxFuture;
 use dfs_tasks::beat;
@@ -21,7 +21,7 @@ use tracing::{error, info, warn};
 use super::ask::{Ask, Purgeable};
 use super::clock::Moment;
 use super::leader::{
-    Bystanders, Fence, Leader, Leases, Moves, Quorum, Sessions, Survey, TrustedStores, Turns, Weights, stat_fs,
+    Bystanders, Fence, Leader, Leases, Moves, Quorum, Sessions, Survey, TrustedStores, Turns, Weights,
 };
 use super::shared::{AppliedState, Shared};
 use dfs_chain::complete_reports;
@@ -71,7 +71,7 @@ pub(super) enum Nodes {
 #[derive(Debug)]
 pub(super) struct Owner {
     pub(super) asks: mpsc::Receiver<Ask>,
-    pub(super) usage: watch::Sender<StatFs>,
+    pub(super) usage: watch::Sender<Usage>,
     pub(super) nodes: Nodes,
 }
 
@@ -200,15 +200,14 @@ impl Owner {
     }
 
     fn publish_usage(&self, leader: &Leader, routing: &RoutingTable) {
-        let usage = stat_fs(
-            routing,
-            leader
-                .leases
-                .disks()
-                .filter(|(node, _)| routing.nodes.contains_key(node)),
-        );
-        self.usage
-            .send_if_modified(|current| std::mem::replace(current, usage) != usage);
+        let disks = leader
+            .leases
+            .disks()
+            .filter(|(node, _)| routing.nodes.contains_key(node));
+        let usage = dfs_chain::usage(routing, &disks.collect());
+        if *self.usage.borrow() != usage {
+            self.usage.send_replace(usage);
+        }
     }
 }
 
@@ -328,6 +327,7 @@ impl Term {
             Ask::Purgeable(orphans, bystanders, reply) => {
                 let _ = reply.send(self.purgeable(shared, routing, &orphans, &bystanders));
             }
+            Ask::Reports(since, reply) => drop(reply.send(self.leader.sessions.awaited_reports(now, since))),
             Ask::Openers(files, reply) => {
                 let _ = reply.send(files.iter().map(|&file| self.leader.sessions.openers(file)).collect());
             }
@@ -506,12 +506,19 @@ impl Term {
                 Err(ResyncRefusal::OtherEpoch { chain, now, epoch }.into())
             };
         }
-        if info.tail() != Some(from) {
+        // A new member of a shard chain without a head has rebuilt its shards by itself.
+        let is_rebuilt = chain.is_shard() && from == node && info.head().is_none();
+        if info.tail() != Some(from) && !is_rebuilt {
             return Err(ResyncRefusal::NotTail { from, chain }.into());
         }
+        let awaited = if is_rebuilt {
+            MemberState::Waiting
+        } else {
+            MemberState::Syncing
+        };
         match info.state_of(node) {
-            Some(MemberState::Syncing) if self.resyncs.len() < BATCH_MAX => Ok(Resync::Ended),
-            Some(MemberState::Syncing) => Err(ResyncRefusal::TooMany.into()),
+            Some(state) if state == awaited && self.resyncs.len() < BATCH_MAX => Ok(Resync::Ended),
+            Some(state) if state == awaited => Err(ResyncRefusal::TooMany.into()),
             _ => Err(ResyncRefusal::NotSyncing { node, chain }.into()),
         }
     }

@@ -11,6 +11,7 @@ use dfs_common::wire::listing::ListRequest;
 use dfs_common::wire::meta::{MetaRequest, Update};
 use dfs_common::wire::namespace::NamespaceOp;
 use dfs_common::wire::observe::Question;
+use dfs_common::wire::tiering::{TierChange, TierRequest};
 use dfs_common::wire::transaction::{Claim, TransactionRequest};
 use dfs_common::wire::upgrade::UpgradeRequest;
 use dfs_common::wire::visit::{Visit, VisitRequest};
@@ -97,6 +98,7 @@ const CONFLICTS: &str = "list and resolve conflicts";
 const GATEWAY: Properties = from(Senders::Hosts, "run a gateway");
 const HOLD: &str = "hold inodes";
 const KEYS: Properties = from(Senders::KeyServers, "manage the keys of files");
+const MOVE: Properties = from(Senders::Hosts, "move files between tiers");
 const READ: &str = "read the namespace";
 const REPORT: &str = "report the work of a mount";
 const STATUS: &str = "read the cluster's status";
@@ -151,6 +153,7 @@ pub(crate) fn properties(request: &MetaRequest) -> Properties {
         R::List(ListRequest::Volumes(_)) => from(Hosts, STATUS).short(0).pages(1),
         R::List(_) => ADMINISTER.short(0).pages(1),
         R::Visit(it) => of_visit(it),
+        R::Tier(TierRequest::Writers(session, _)) => Properties { session: Some(*session), ..MOVE.waiting().background() },
         R::Routing { .. } => from(Senders::MountsAndNodes, "read the routing table").waiting(),
         R::KeyServers | R::MovedServers => from(Senders::Members, "find the servers"),
 
@@ -158,16 +161,14 @@ pub(crate) fn properties(request: &MetaRequest) -> Properties {
         R::Sessions | R::Leases { .. } | R::Volumes | R::Removals | R::Quotas { .. } | R::Health(HealthRequest::Events { .. }) => from(Hosts, STATUS),
         R::Snapshots(_) => from(Hosts, "run commands about snapshots").short(0).pages(1),
         R::Conflicts { .. } => from(Hosts, CONFLICTS).pages(1),
-        R::DataOwners(_) => from(Hosts, "find the files of chunks").pages(1),
+        R::Tier(TierRequest::Status) => from(Hosts, STATUS).pages(1),
+        R::DataOwners(_) => from(Senders::HostsAndNodes, "find the files of chunks").pages(1),
         R::Damage => from(Hosts, "ask for damage").for_one(),
         R::Outvoted(_) => from(Hosts, "report a storage node"),
         R::Gateway(GatewayRequest::Identify(_) | GatewayRequest::IdentifyAndBorrow(_)) => GATEWAY.timed(Session).short(0),
         R::Gateway(GatewayRequest::Borrow(_) | GatewayRequest::Report(_) | GatewayRequest::Leave(_)) => GATEWAY.timed(Session),
         R::Gateway(_) => ADMINISTER.timed(Session),
-        R::Upgrade(UpgradeRequest::Announce { session, .. }) => of(*session, REPORT).untimed(),
-        R::Upgrade(UpgradeRequest::Status) => from(Hosts, STATUS).untimed(),
-        R::Upgrade(UpgradeRequest::Protocol) => from(Senders::Servers, STATUS).untimed(),
-        R::Upgrade(UpgradeRequest::Turn) => from(Senders::Servers, "take a turn to restart").untimed(),
+        R::Upgrade(it) => of_upgrade(it),
         R::Audit(AuditRequest::Refused { .. }) => from(Mounts, REPORT).pages(1),
         R::Audit(AuditRequest::RefusedByNode(_)) => from(Nodes, "report refusals").pages(1),
         R::Audit(AuditRequest::Sign { .. }) => ADMINISTER.pages(1).for_one(),
@@ -189,6 +190,16 @@ pub(crate) fn properties(request: &MetaRequest) -> Properties {
         R::Consensus { .. } => group.timed(Consensus).short(0),
         R::Chore(_) => group,
     }
+}
+
+fn of_upgrade(request: &UpgradeRequest) -> Properties {
+    let properties = match request {
+        UpgradeRequest::Announce { session, .. } => of(*session, REPORT),
+        UpgradeRequest::Status => from(Senders::Hosts, STATUS),
+        UpgradeRequest::Protocol => from(Senders::Servers, STATUS),
+        UpgradeRequest::Turn => from(Senders::Servers, "take a turn to restart"),
+    };
+    properties.untimed()
 }
 
 fn of_visit(visit: &Visit) -> Properties {
@@ -219,6 +230,11 @@ const fn of_update(update: &Update) -> Properties {
         Update::EmptyTrash(_) => from(Senders::Hosts, "empty the trash"),
         Update::Removal(..) => from(Senders::Hosts, "have the cluster remove a tree"),
         Update::RecordKeyEvent { .. } => KEYS,
+        Update::Tier(TierChange::GuessClass(node, _)) => from(Senders::Node(*node), "name that node's class"),
+        Update::Tier(TierChange::Use(tier)) if matches!(tier.scheme, dfs_common::Scheme::Replicas) => {
+            from(Senders::Mounts, "name a class")
+        }
+        Update::Tier(TierChange::Use(_) | TierChange::Report(_)) => MOVE,
         Update::ImportUsers(_) => ADMINISTER.untimed(),
         _ => ADMINISTER,
     }

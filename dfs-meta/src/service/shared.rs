@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use dfs_chain::Usage;
 use dfs_common::wire::byzantine::OutvotedReport;
 use dfs_common::wire::meta::{MetaResponse, Notices, UpdateId};
-use dfs_common::wire::namespace::StatFs;
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::{
     AccessEpoch, ClusterId, Error, Incarnation, MetaId, NodeName, Result, RoutingTable, StorageId, codec,
@@ -84,7 +84,7 @@ pub(super) struct Shared {
     pub(super) long_reads: LongReads,
     /// The routing table as last applied here, with the addresses of the metadata servers.
     pub(super) routing: watch::Receiver<Arc<RoutingTable>>,
-    pub(super) usage: watch::Receiver<StatFs>,
+    pub(super) usage: watch::Receiver<Usage>,
     pub(super) routes: Arc<super::cluster::routes::Routes>,
     /// Where this server has `meta.key`.
     pub(super) credentials: Option<std::path::PathBuf>,

@@ -81,6 +81,7 @@ pub(super) fn answer(
                 return Err(dfs_common::ErrorCode::NotSupported.into());
             }
             Update::Removal(root, action) => CommandKind::Removal(root, shared.state.path_of(root)?, action),
+            Update::Tier(change) => return super::files::tiering::change(shared, by, change, time).await,
             Update::Convert => CommandKind::Convert,
             Update::SetAuditDays(days) => CommandKind::SetAuditDays(days),
             Update::CreateSnapshots(new, unpaused) => return snapshots::create(shared, by, new, unpaused).await,

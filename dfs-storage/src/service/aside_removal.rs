@@ -15,6 +15,9 @@ const LOOK: Duration = Duration::from_millis(500);
 
 /// Whether the chain would lack at most one complete copy without this node.
 fn is_whole_without(chain: &ChainInfo, node: StorageId) -> bool {
+    if chain.id.is_shard() {
+        return chain.head().is_some();
+    }
     let others = chain.serving().filter(|&other| other != node).count();
     chain.settled && others + 1 >= REPLICATION_TARGET
 }

@@ -76,11 +76,13 @@ fn authorize(peer: NodeName, request: &StorageRequest) -> Result<()> {
         | StorageRequest::InstallChunk { .. }
         | StorageRequest::DropChunks { .. }
         | StorageRequest::CopyBlocks { .. }
+        | StorageRequest::Shards { .. }
         | StorageRequest::ChunkState { .. } => peer.role == Role::Storage,
         StorageRequest::Scrub { .. } | StorageRequest::Observe(_) | StorageRequest::SnapshotSpace => {
             peer.role == Role::Admin
         }
         StorageRequest::Snapshots(_) => peer.role == Role::Meta,
+        StorageRequest::Recheck { chain, .. } if chain.is_shard() && peer.role == Role::Storage => true,
         StorageRequest::FileRuns { .. } | StorageRequest::Recheck { .. } | StorageRequest::Written(_) => {
             matches!(peer.role, Role::Client | Role::Admin)
         }
@@ -167,9 +169,14 @@ fn check_holder(node: &Node, from: NodeName, chain: ChainId, chunk: ChunkId) -> 
 /// know a new member yet, so it waits up to [`EPOCH_WAIT`] for a routing table that lists it.
 async fn check_member(node: &Arc<Node>, from: StorageId, chain: ChainId, chunk: ChunkId) -> Result<()> {
     check_holder(node, from.into(), chain, chunk)?;
-    let is_member = |table: &RoutingTable| {
-        let info = table.chain(chain);
-        info.is_some_and(|info| info.members.iter().any(|member| member.node == from))
+    check_peer(node, from, chain).await
+}
+
+/// The members of an erasure set count as members of all its chains.
+async fn check_peer(node: &Arc<Node>, from: StorageId, chain: ChainId) -> Result<()> {
+    let is_member = |table: &RoutingTable| match chain.shard() {
+        Some((set, _)) => set.infos(table).any(|info| info.state_of(from).is_some()),
+        None => table.chain(chain).is_some_and(|info| info.state_of(from).is_some()),
     };
     let mut changes = node.reconfigured.subscribe();
     if is_member(&node.routing()) {
@@ -335,6 +342,21 @@ async fn answer_itself(node: &Arc<Node>, from: StorageId, request: StorageReques
         StorageRequest::Scrub { start: false } => StorageResponse::Scrub(scrubber::progress(node)),
         StorageRequest::Observe(question) => StorageResponse::Observed(dfs_tasks::observe(question)),
         StorageRequest::NodeStatus => status(node),
+        StorageRequest::Shards { chain, after } => {
+            check_peer(node, from, chain).await?;
+            let listing = moved(usize::MAX, || node.driver.list_shards(chain, after));
+            // Checked last: a member that has left may have deleted shards meanwhile.
+            if !node.has_lease()
+                || node.routing().chain(chain).and_then(|it| it.state_of(node.id)) != Some(MemberState::Serving)
+            {
+                return Err(dfs_common::ErrorCode::TooFewReplicas.into());
+            }
+            StorageResponse::Shards {
+                chunks: listing.chunks,
+                more_after: listing.more_after,
+            }
+        }
+        StorageRequest::Recheck { chain, chunk } if chain.is_shard() => super::erasure::recheck(node, chain, chunk),
         StorageRequest::Recheck { chain, chunk } => recheck::begin(node, chain, chunk).await?,
         StorageRequest::Snapshots(list) => snapshots::learn(node, &list).await?,
         StorageRequest::SnapshotSpace => snapshots::space(node).await?,

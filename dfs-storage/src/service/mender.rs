@@ -93,6 +93,12 @@ async fn bad_blocks(node: &Arc<Node>, chunk: ChunkId) -> Result<std::result::Res
 }
 
 async fn attempt(node: &Arc<Node>, chunk: ChunkId) -> Result<Attempt> {
+    match Box::pin(super::erasure::mend(node, chunk)).await {
+        Some(Ok(outcome)) => return Ok(Attempt::Sound(outcome)),
+        Some(Err(error)) if error.code == ErrorCode::Corrupt => return Ok(Attempt::Lost(Vec::new())),
+        Some(Err(_)) => return Ok(Attempt::Later),
+        None => {}
+    }
     let mut bad = match bad_blocks(node, chunk).await? {
         Ok(bad) => bad,
         // A mutation of the chunk is lost. The resync that follows every start copies the whole

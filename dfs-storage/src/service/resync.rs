@@ -23,6 +23,10 @@ pub(crate) async fn reconcile(
     member: StorageId,
     chunks: &[(ChunkId, ChunkVersion)],
 ) -> Result<()> {
+    // Every member that has a shard has the same bytes.
+    if chain.is_shard() {
+        return Ok(());
+    }
     let pass = Pass {
         node,
         chain,

@@ -109,6 +109,9 @@ impl RunningNode {
             Arc::clone(&node),
             opened.directory.path().to_path_buf(),
         )));
+        tasks.spawn(dfs_tasks::erased(super::erasure::run(Arc::clone(&node))));
+        let data = opened.directory.path().to_path_buf();
+        tasks.spawn(dfs_tasks::erased(super::class::run(Arc::clone(&node), data)));
         let directory = Arc::new(opened.directory);
         let finalizing = super::finalizing::run(Arc::clone(&node), Arc::clone(&directory));
         tasks.spawn(dfs_tasks::erased(finalizing));

@@ -75,21 +75,22 @@ pub(crate) async fn run(node: Arc<Node>) {
 async fn round(node: &Arc<Node>) {
     check_files(node).await;
     check_headers(node).await;
+    Box::pin(super::erasure::survey_all(node)).await;
     let mut after: Option<(ChainId, ChunkId)> = None;
     while !node.stopping.is_cancelled() && node.current_fault().is_none() {
         let listed = node.store.chunks_after(after, LIST_CHUNKS);
         let Some(&last) = listed.last() else { break };
-        for (_, chunk) in listed {
+        for (chain, chunk) in listed {
             if node.stopping.is_cancelled() {
                 return;
             }
-            check_chunk(node, chunk).await;
+            check_chunk(node, chain, chunk).await;
         }
         after = Some(last);
     }
 }
 
-async fn check_chunk(node: &Arc<Node>, chunk: ChunkId) {
+async fn check_chunk(node: &Arc<Node>, chain: ChainId, chunk: ChunkId) {
     let writes = node.writes.begun();
     let start = Instant::now();
     let store = node.store.clone();
@@ -116,6 +117,9 @@ async fn check_chunk(node: &Arc<Node>, chunk: ChunkId) {
         }
         Err(_) => 0,
     };
+    if chain.is_shard() && !node.damage.is_damaged(chunk) {
+        Box::pin(super::erasure::check_parity(node, chain, chunk)).await;
+    }
     let took = start.elapsed();
     let mut pause = node.scrub.count(bytes, took);
     if node.writes.begun() != writes {

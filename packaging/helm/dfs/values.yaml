@@ -156,7 +156,7 @@ csi:
     name: dfs
     default: false
     reclaimPolicy: Delete
-    # inodes, profile, read, write, owner and sourceData.
+    # inodes, class, profile, read, write, owner and sourceData.
     parameters: {}
     mountOptions: []
 

@@ -66,6 +66,9 @@ pub(crate) fn set_policy<S: Rows + ?Sized>(
     if caller.uid != 0 && caller.uid != row.uid {
         return Err(Refusal::PolicyOfOther(inode).into());
     }
+    if change.class.flatten().is_some() && !row.is_directory() {
+        return Err(Refusal::ClassOfFile(inode).into());
+    }
     row.policy = row.policy.with(change);
     row.touch_ctime(tx.now());
     tx.put_changed(inode, &row)

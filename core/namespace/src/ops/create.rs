@@ -193,12 +193,15 @@ pub(super) fn check_key<R: Rows + ?Sized>(
 fn regular<S: Rows + ?Sized>(
     tx: &mut Transaction<'_, '_, S>,
     inode: InodeId,
-    volume: VolumeId,
+    directory: &InodeRow,
     key: &NewKey,
 ) -> OpResult<Body> {
+    let (routing, volume) = (tx.context.routing, directory.volume);
     let table = match key.data {
-        NewData::LikeInodeOn(table) => Some(table).filter(|table| tx.context.routing.tables.contains_key(table)),
-        NewData::LikeInode | NewData::OfSession(_) => tx.context.routing.default_table,
+        NewData::LikeInodeOn(table) => {
+            Some(table).filter(|table| routing.tables.get(table).is_some_and(|it| !it.is_coded()))
+        }
+        NewData::LikeInode | NewData::OfSession(_) => routing.table_for_new(directory.policy.class),
     };
     let table = table.ok_or(Refusal::NoStorage)?;
     check_key(tx.rows, &key.wrapped, key.volume, volume)?;
@@ -242,7 +245,7 @@ fn new_row<S: Rows + ?Sized>(
     let (now, caller) = (tx.now(), tx.caller());
     let (inode, hold) = tx.new_inode()?;
     let body = match body {
-        NewBody::Regular(key) => regular(tx, inode, directory.volume, key)?,
+        NewBody::Regular(key) => regular(tx, inode, directory, key)?,
         NewBody::Other(body) => body,
     };
     let gid = new_gid((directory.mode, directory.gid), caller);
@@ -256,7 +259,7 @@ fn new_row<S: Rows + ?Sized>(
         ctime: now,
         crtime: now,
         change: 1,
-        policy: directory.policy,
+        policy: directory.policy.for_new(body.kind()),
         xattr_bytes: 0,
         hold: hold.filter(|_| tx.context.holds_in_volumes || directory.volume == VolumeId::DEFAULT),
         growth: Growth::Reported,

@@ -72,7 +72,7 @@ pub(super) fn place<S: Rows + ?Sized>(
         return Err(Refusal::NotRegular(inode).into());
     };
     match (backing.placement, placement) {
-        (Placement::Inline, Placement::Moving) => {}
+        (Placement::Inline, Placement::Moving) | (Placement::Leaving | Placement::Cold, Placement::Chains) => {}
         (Placement::Inline, Placement::Chains) => return Err(Refusal::Inline(inode).into()),
         (Placement::Moving, Placement::Chains) if planted::is(Bug::MovedRowKept) => {}
         (Placement::Moving, Placement::Chains) => tx.rows.delete(keys::inline_block(inode)),

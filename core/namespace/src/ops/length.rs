@@ -5,7 +5,8 @@
 //! written in that epoch, or at the end of a cut, which has removed whatever its chunks had beyond
 //! its end.
 
-use dfs_common::clone::Holes;
+use dfs_common::clone::{Backing, Holes};
+use dfs_common::inline::Placement;
 use dfs_common::inode_rules::{drops_privileges, is_stale, length_limit_bytes, without_privileges};
 use dfs_common::units::GROWTH_BYTES;
 use dfs_common::wire::namespace::{NamespaceChange, WriteCommit};
@@ -213,6 +214,13 @@ pub(super) const fn note_holes(row: &mut InodeRow, holes: Holes) {
     }
 }
 
+/// A mount does this before it writes, but a user's is not trusted to.
+const fn note_write(backing: &mut Backing) {
+    if matches!(backing.placement, Placement::Leaving | Placement::Cold) {
+        backing.placement = Placement::Chains;
+    }
+}
+
 fn end_of(inode: InodeId, row: &mut InodeRow) -> OpResult<(&mut u64, &mut CutEpoch, &mut LastCuts)> {
     match &mut row.body {
         Body::Regular { backing, .. } if backing.placement.is_in_metadata() => Err(Refusal::Inline(inode).into()),
@@ -220,8 +228,12 @@ fn end_of(inode: InodeId, row: &mut InodeRow) -> OpResult<(&mut u64, &mut CutEpo
             length_bytes,
             cut,
             cuts,
+            backing,
             ..
-        } => Ok((length_bytes, cut, cuts)),
+        } => {
+            note_write(backing);
+            Ok((length_bytes, cut, cuts))
+        }
         Body::Directory { .. } => Err(ErrorCode::IsDirectory.into()),
         _ => Err(Refusal::NotRegular(inode).into()),
     }
@@ -246,8 +258,10 @@ pub(super) fn write_to<S: Rows + ?Sized>(
             length_bytes,
             layout,
             versions,
+            backing,
             ..
         } => {
+            note_write(backing);
             let length = length(*length_bytes);
             let limit = length_limit_bytes(layout);
             if length > limit {

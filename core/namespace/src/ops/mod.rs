@@ -12,6 +12,7 @@ mod lock;
 pub(crate) mod rename;
 mod replace;
 mod share;
+pub(crate) mod tiering;
 pub(crate) mod trash;
 mod unlink;
 mod xattr;
@@ -86,6 +87,7 @@ pub(crate) fn apply<S: Rows + ?Sized>(tx: &mut Transaction<'_, '_, S>, op: &Name
             cut,
         } => length::set_length(tx, *inode, *length_bytes, *mtime, *cut),
         NamespaceOp::Place { inode, placement } => inline::place(tx, *inode, *placement),
+        NamespaceOp::Move { inode, change, step } => tiering::take_step(tx, (*inode, *change), step),
         NamespaceOp::Share { inode, share } => share::share(tx, *inode, share),
         // See `crate::atomic`.
         NamespaceOp::Atomic(_) => Err(crate::refusal::Refusal::NotFromRows.into()),

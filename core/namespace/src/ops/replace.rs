@@ -90,7 +90,7 @@ fn inherit<S: Rows + ?Sized>(
         xattr::delete(tx, inode, row, CAPABILITY)?;
         xattr::revoke_grants(tx, inode, row)?;
     } else {
-        (row.policy, row.guard) = (directory.policy, directory.guard);
+        (row.policy, row.guard) = (directory.policy.for_new(row.kind()), directory.guard);
         row.gid = new_gid((directory.mode, directory.gid), tx.caller());
         acl::inherit(tx, (parent, directory), (inode, row), mode)?;
         tx.route.settle(row, directory, mode);

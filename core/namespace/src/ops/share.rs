@@ -34,6 +34,10 @@ pub(crate) fn share<S: Rows + ?Sized>(
         return Err(stale_cut(inode, *length_bytes, *cut));
     }
     let refused = |why| Refusal::NotShared(inode, why);
+    // A cold base is shared only below a base that has the key to it.
+    if share.base.is_cold() {
+        return Err(refused("its base is gone").into());
+    }
     let BaseRow { layer, below, .. } =
         store::get(tx.rows, &keys::base(share.base))?.ok_or(refused("its base is gone"))?;
     // These rows are also the proof that the source was open to whoever has asked for them.

@@ -267,6 +267,7 @@ impl<S: Store> Applier<'_, S> {
             } => self.issue_gateway_token((*id, *by), request, signer, time),
             CommandKind::OpenGatewaySession { label, token } => self.open_gateway_session(label, *token, ask),
             CommandKind::SetRate(whose, rate) => self.set_rate(whose, *rate),
+            CommandKind::Tier(change) => self.change_tiering(change, time),
             CommandKind::By { .. } | CommandKind::Once { .. } => {
                 Ok(Outcome::Administered(Err(ErrorCode::BadMessage.into())))
             }

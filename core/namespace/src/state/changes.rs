@@ -51,6 +51,10 @@ pub(super) enum Condition<'a> {
 }
 
 /// The result of a change.
+#[expect(
+    clippy::large_enum_variant,
+    reason = "it is used at once, and a box would cost each change"
+)]
 pub(super) enum ChangeResult {
     Answered(Answer),
     Obstructed(Obstacle),

@@ -21,7 +21,7 @@ impl<S: Store> Applier<'_, S> {
     }
 
     /// `change` returns whether it has changed the table.
-    fn change_routing(&mut self, change: impl FnOnce(&mut RoutingTable) -> Result<bool, Error>) -> Outcome {
+    pub(super) fn change_routing(&mut self, change: impl FnOnce(&mut RoutingTable) -> Result<bool, Error>) -> Outcome {
         let mut table = self.routing.clone().into_owned();
         let done = change(&mut table);
         if done == Ok(true) {

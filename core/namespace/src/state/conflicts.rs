@@ -80,11 +80,11 @@ impl<S: Store> State<S> {
         })
     }
 
-    /// For each data id, the inode that points to it.
+    /// For each data id, the inode that points to it, or that shows it as its cold base.
     pub fn data_owners(&self, data: &[DataId]) -> Result<Vec<Option<InodeId>>, StoreError> {
         let owner = |&data| {
             let _cache = self.cache.read();
-            data_ids::owner(&self.store, data)
+            data_ids::user(&self.store, data)
         };
         data.iter().map(owner).collect()
     }

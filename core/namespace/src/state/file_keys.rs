@@ -122,7 +122,8 @@ fn revision<R: Rows + ?Sized>(rows: &R) -> Result<KeyRevision, StoreError> {
 }
 
 fn key_of(inode: InodeId, row: InodeRow) -> Option<KeyOfFile> {
-    let Body::Regular { data, key, .. } = row.body else {
+    let data = row.identity()?;
+    let Body::Regular { key, .. } = row.body else {
         return None;
     };
     Some(KeyOfFile {

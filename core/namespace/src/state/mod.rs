@@ -48,6 +48,7 @@ mod sessions;
 mod shadow;
 mod snapshots;
 mod spilled;
+mod tiering;
 mod token_index;
 mod tokens;
 mod trail;

@@ -30,6 +30,7 @@ enum EntryRow {
     Table(ChainTable),
     Node(NodeInfo),
     Location(NodeName, Location),
+    Classes(dfs_common::Classes),
 }
 
 /// Up to format 17. Snapshots have it too, so it cannot be converted once at an upgrade.
@@ -100,6 +101,7 @@ pub(super) fn read<R: Rows + ?Sized>(rows: &R) -> Result<Option<RoutingTable>, S
             EntryRow::Table(chains) => drop(table.tables.insert(chains.id, chains)),
             EntryRow::Node(node) => drop(table.nodes.insert(node.id, node)),
             EntryRow::Location(server, location) => drop(table.locations.insert(server, location)),
+            EntryRow::Classes(classes) => table.classes = classes,
         }
         Ok(())
     })?;
@@ -146,6 +148,9 @@ pub(super) fn write(batch: &mut Batch, changes: &Changes, table: &RoutingTable) 
         };
         let location = table.locations.get(&server).cloned();
         set(kind, server.number, location.map(|it| EntryRow::Location(server, it)))?;
+    }
+    if changes.classes {
+        set(b'k', 0, Some(EntryRow::Classes(table.classes.clone())))?;
     }
     let head = HeadRow {
         version: table.version,

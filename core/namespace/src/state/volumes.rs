@@ -44,6 +44,17 @@ pub(super) fn stat_fs<R: Rows + ?Sized>(
 }
 
 impl<S: Store> State<S> {
+    /// The class whose space `statfs` shows for an inode: that of a directory's new files, or the
+    /// one that a file is on.
+    pub fn class_at(&self, inode: InodeId) -> Result<Option<dfs_common::ClassName>, StoreError> {
+        let cache = self.cache.read();
+        let class = |row: &InodeRow| match &row.body {
+            crate::rows::Body::Regular { layout, .. } => cache.routing.classes.tier_of(layout.table).class,
+            _ => row.policy.class,
+        };
+        Ok(InodeRow::inspect(&self.store, inode.original(), class)?.flatten())
+    }
+
     /// All of them. [`Self::volume_page`] suits any number.
     pub fn volumes(&self) -> Result<Vec<VolumeInfo>, StoreError> {
         let (mut volumes, all) = (

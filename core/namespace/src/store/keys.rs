@@ -27,7 +27,7 @@
 //! | `m` 0x15 | the next snapshot's number, and the revision of their list |
 //! | `m` 0x16 | schedules of snapshots, the state of backups, and that of a standby |
 //! | `m` 0x17 | the rate limits of gateways |
-//! | `m` 0x18 to 0x1e | see their constants |
+//! | `m` 0x18 to 0x1f | see their constants |
 //! | `J` id(16) | how the holder of that token proves it to a gateway |
 //! | `K` attribute user(8) | empty: that user has it; see `state/user_index.rs` |
 //! | `L` class id(16) | that token is in it; see `state/token_index.rs` |
@@ -39,6 +39,8 @@
 //! | `B` data(16) snapshot(4) | a base: the source of clones as it was then |
 //! | `B` data(16) snapshot(4) 0 | the volume against whose share that base counts |
 //! | `C` data(16) snapshot(4) inode(8) | that file may show the base |
+//! | `F` data(16) 0(4) inode(8) | the same for a cold base; no search reads these |
+//! | `W` data(16) 0(4) inode(8) | empty: that claim on a cold base may be unused |
 //! | `P` directory(8) record(8) | where the directory was until that record, and its row |
 //! | `Q` segment(8) record(8) directory(8) | empty: that row goes with this segment of the trail |
 //! | `R` kind(1) number(8) | one of its chains, tables, nodes or locations |
@@ -129,6 +131,8 @@ pub const REMOVALS: [u8; 2] = [b'm', 0x1c];
 pub const INDEXED: [u8; 2] = [b'm', 0x1d];
 /// The highest uid that a user has had, apart from very large ones.
 pub const HIGHEST_UID: [u8; 2] = [b'm', 0x1e];
+/// The rules of tiering, and the last report of the mover.
+pub const TIERING: [u8; 2] = [b'm', 0x1f];
 /// Sorts after every key.
 pub const END: [u8; 1] = [0xff];
 
@@ -539,7 +543,16 @@ pub fn base_volume(id: BaseId) -> Vec<u8> {
 }
 
 pub fn clone(base: BaseId, inode: InodeId) -> Vec<u8> {
-    [&b"C"[..], &self::base(base)[1..], &inode.0.to_be_bytes()].concat()
+    claim(if base.is_cold() { b'F' } else { b'C' }, base, inode)
+}
+
+/// What the search for unused claims reads: the claim itself, or for a cold base a note.
+pub fn searched_claim(base: BaseId, inode: InodeId) -> Vec<u8> {
+    claim(if base.is_cold() { b'W' } else { b'C' }, base, inode)
+}
+
+fn claim(kind: u8, base: BaseId, inode: InodeId) -> Vec<u8> {
+    [&[kind][..], &self::base(base)[1..], &inode.0.to_be_bytes()].concat()
 }
 
 /// The base in its own key, or in that of a clone.

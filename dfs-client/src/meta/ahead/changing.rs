@@ -69,10 +69,15 @@ impl Ahead {
         if inner.queue.len() >= MAX_QUEUED {
             return Attempt::QueueFull(self.reported.subscribe());
         }
+        // If this mount knows no table of the directory's class, the group chooses one.
+        let class = op
+            .parents()
+            .next()
+            .and_then(|parent| inner.held.attributes(parent)?.policy.class);
         let setting = Setting {
             session: session.id(),
             now: session.file_clock.now(),
-            table: session.routing.current().default_table,
+            table: session.routing.current().table_for(dfs_common::Tier::replicas(class)),
             opens: &opens,
         };
         let mut op = op.clone();

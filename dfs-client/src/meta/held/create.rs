@@ -52,6 +52,7 @@ impl HoldTable {
                 sparse: false,
                 layers: Layers::default(),
                 placement: dfs_common::inline::Placement::Chains,
+                origin: None,
             })
         })
     }
@@ -135,7 +136,7 @@ impl HoldTable {
             crtime: now,
             change: 1,
             file: file(inode),
-            policy: directory.policy,
+            policy: directory.policy.for_new(new.kind),
             has_xattrs: false,
             volume: directory.volume,
             rights: None,

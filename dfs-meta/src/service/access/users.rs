@@ -85,6 +85,7 @@ pub(crate) async fn check(shared: &Arc<Shared>, peer: NodeName, request: &MetaRe
             let may: fn(&Capability) -> bool = match call.kind {
                 CallbackKind::DropPages { .. } => |it| it.write,
                 CallbackKind::FinishCloses => |it| it.read || it.write,
+                CallbackKind::Leaving => |_| false,
             };
             need(shared, session, &[call.inode], may, until).await
         }

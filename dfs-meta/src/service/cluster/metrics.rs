@@ -6,7 +6,7 @@
 use dfs_common::wire::lease::LeasedAnswer;
 use dfs_common::wire::meta::MetaResponse;
 use dfs_common::wire::snapshots::Overdue;
-use dfs_common::{ChainCondition, ChainInfo, Duty, Error, ErrorCode, HealthCode, MemberState, MetaId};
+use dfs_common::{ChainCondition, Duty, Error, ErrorCode, HealthCode, MemberState, MetaId};
 use dfs_consensus::ConsensusStatus;
 use dfs_metrics::{Reading, Readings};
 
@@ -117,11 +117,13 @@ fn read_cluster(shared: &Shared, engine: &ConsensusStatus, readings: &mut Readin
     readings.set(Reading::NodesDown, down.count() as f64);
 
     let domains = dfs_chain::Domains::of(&routing);
-    let narrow = routing.chains.values().filter(|chain| domains.lacks(chain).is_some());
-    readings.set(Reading::ChainsNotSpread, narrow.count() as f64);
+    readings.set(
+        Reading::ChainsNotSpread,
+        dfs_chain::narrow_chains(&routing).len() as f64,
+    );
     readings.set(Reading::Machines, domains.count(dfs_chain::DomainKind::Machine) as f64);
     readings.set(Reading::RoundTripAllowed, f64::from(routing.timing.granted_ms) / 1e3);
-    let conditions: Vec<_> = routing.chains.values().map(ChainInfo::condition).collect();
+    let conditions: Vec<_> = routing.chains.values().map(|chain| routing.condition(chain)).collect();
     let lacking = conditions
         .iter()
         .filter(|&&condition| condition != ChainCondition::Full);
@@ -137,6 +139,14 @@ fn read_cluster(shared: &Shared, engine: &ConsensusStatus, readings: &mut Readin
     readings.set(Reading::ChainsFailed, failed.count() as f64);
     readings.set(Reading::ChainsSyncing, syncing.count() as f64);
 
+    let stalled = shared.tiering_problem().is_ok_and(|problem| problem.is_some());
+    readings.set(Reading::TieringStalled, u8::from(stalled).into());
+    let usage = shared.usage.borrow().clone();
+    let free = usage
+        .values()
+        .filter(|it| it.total_bytes > 0)
+        .map(|it| it.free_bytes as f64 / it.total_bytes as f64);
+    readings.set(Reading::ClassFreeRatio, free.fold(1.0, f64::min));
     let counts = shared.state.counts();
     let expiring = shared.expiring.lock().list(shared.clock.command_time());
     readings.set(Reading::ExpiringCertificates, expiring.len() as f64);

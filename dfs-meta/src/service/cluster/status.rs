@@ -353,6 +353,7 @@ fn without_field(shared: &Shared) -> Result<Vec<Problem>> {
         subject: String::new(),
         detail: "the metadata is frozen for a conversion, so nothing can be changed".to_owned(),
     }));
+    all.extend(shared.tiering_problem()?);
     let of_keys = shared.key_reports.lock().near_limits();
     all.extend(
         shared

@@ -74,6 +74,6 @@ pub(crate) fn log(event: &ClusterEvent, leases: &Leases) {
                 "the leases of storage nodes allow for another round trip"
             );
         }
-        ClusterEvent::NewTable { .. } => {}
+        ClusterEvent::NewTable { .. } | ClusterEvent::NewTierTable { .. } => {}
     }
 }

@@ -7,6 +7,7 @@ pub(super) mod inline;
 pub(crate) mod namespace;
 pub(crate) mod sessions;
 pub(super) mod snapshots;
+pub(super) mod tiering;
 pub(crate) mod transactions;
 pub(crate) mod trash;
 pub(super) mod visits;

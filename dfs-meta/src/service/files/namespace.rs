@@ -95,9 +95,7 @@ async fn make(shared: &Arc<Shared>, mut change: ChangeRequest, time: Duration) -
         shared.lock_queue.lock().admit(request);
     }
     check_link(shared, &change)?;
-    if matches!(change.op, NamespaceOp::Place { .. }) {
-        shared.check_inline_files()?;
-    }
+    prepare_placement(shared, &change.op, time).await?;
     shared.prepare_hold(&mut change)?;
     volumes::await_inode(shared, (&change, None), time).await?;
     let (session, epoch) = (change.session, change.hold);
@@ -106,7 +104,9 @@ async fn make(shared: &Arc<Shared>, mut change: ChangeRequest, time: Duration) -
         NamespaceOp::ReturnLocks { .. } => Some(Vec::new()),
         _ => None,
     };
-    let ends_move = matches!(change.op, NamespaceOp::Place { placement, .. } if placement == Placement::Chains);
+    let is_moving = |it: &Attributes| it.file.as_ref().is_some_and(|file| file.placement == Placement::Moving);
+    let ends_move = matches!(change.op, NamespaceOp::Place { inode, placement: Placement::Chains }
+        if shared.present(session, &[inode]).iter().any(is_moving));
     let made = shared.change(change, Instant::now() + time).await?;
     if ends_move && made.outcome.is_ok() {
         dfs_metrics::Count::InlineMoves.add(1);
@@ -327,7 +327,13 @@ async fn read_needed(
     loop {
         shared.consensus.read_barrier().await?;
         let since = shared.reading()?;
-        let usage = *shared.usage.borrow();
+        let usage = match reads.iter().find(|read| matches!(read, NamespaceRead::StatFs { .. })) {
+            Some(read) => {
+                let class = shared.state.class_at(read.subject())?;
+                shared.usage.borrow().get(&class).copied().unwrap_or_default()
+            }
+            None => dfs_common::wire::namespace::StatFs::default(),
+        };
         // sled's cache answers point reads in microseconds, which costs less than a change of
         // threads.
         let answers = if is_long {
@@ -355,5 +361,21 @@ async fn read_needed(
             Err(Obstacle::Held { inode, hold }) => shared.recall_for_reads((hold, inode), &reads, until).await?,
             Err(obstacle) => shared.clear(obstacle, until).await?,
         }
+    }
+}
+
+/// Refuses a placement that the cluster cannot give yet, and gives a newly named class its table.
+async fn prepare_placement(shared: &Shared, op: &NamespaceOp, time: Duration) -> Result<()> {
+    match op {
+        NamespaceOp::Place { .. } => shared.check_inline_files(),
+        NamespaceOp::Move { .. } => shared.check_tiering(),
+        NamespaceOp::SetPolicy { change, .. } if let Some(class) = change.class => {
+            // A restored directory keeps a class that this cluster lacks. Commands ask first.
+            match shared.use_tier(dfs_common::Tier::replicas(class), time).await {
+                Err(error) if error.code != ErrorCode::InvalidArgument => Err(error),
+                _ => Ok(()),
+            }
+        }
+        _ => Ok(()),
     }
 }

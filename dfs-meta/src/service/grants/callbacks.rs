@@ -31,7 +31,9 @@ impl Shared {
         let began = Instant::now();
         let term = self.leases(|table, _| table.term())?;
         let users = match kind {
-            CallbackKind::DropPages { .. } => self.ask(|reply| Ask::Openers(vec![inode], reply)).await?.concat(),
+            CallbackKind::DropPages { .. } | CallbackKind::Leaving => {
+                self.ask(|reply| Ask::Openers(vec![inode], reply)).await?.concat()
+            }
             CallbackKind::FinishCloses => self.lockers_and_runners(inode),
         };
         let call = |other| {
@@ -40,13 +42,21 @@ impl Shared {
                 began + time.min(self.patience(other, inode)?),
             ))
         };
-        let mut calls: Vec<_> = users
-            .into_iter()
-            .filter(|&other| other != session)
-            .filter_map(call)
-            .collect();
+        let others = users.into_iter().filter(|&other| other != session);
+        let calls: Vec<_> = others.map(call).collect();
+        // A file moves only if everybody who has it open has answered.
+        let unanswered = if kind == CallbackKind::Leaving {
+            FileUse::Open
+        } else {
+            FileUse::Closed
+        };
+        let mut file_use = if calls.iter().any(Option::is_none) {
+            unanswered
+        } else {
+            FileUse::Closed
+        };
+        let mut calls: Vec<_> = calls.into_iter().flatten().collect();
         let mut forgotten = self.caching.forgotten.subscribe();
-        let mut file_use = FileUse::Closed;
         while !calls.is_empty() {
             let states = self.leases(|table, now_ms| {
                 let is_same_term = table.term() == term;
@@ -71,12 +81,15 @@ impl Shared {
                             self.silences.note(self.user_of(call.session()));
                         }
                     }
-                    CallState::Absent => {}
+                    CallState::Absent => file_use = file_use.max(unanswered),
                     CallState::Queued { longest_ms } | CallState::Waiting { longest_ms } if now < until => {
                         next = next.min(until).min(now + Duration::from_millis(longest_ms));
                         calls.push((call, until));
                     }
-                    CallState::Silent => self.note_unanswered(call.session(), inode),
+                    CallState::Silent => {
+                        self.note_unanswered(call.session(), inode);
+                        file_use = file_use.max(unanswered);
+                    }
                     CallState::Queued { .. } | CallState::Waiting { .. } => {
                         self.note_unanswered(call.session(), inode);
                         // The caller's own deadline may have left it no time.

@@ -10,17 +10,15 @@ mod survey;
 mod suspects;
 mod trust;
 mod turns;
-mod usage;
 mod weights;
 
 pub(super) use fence::{Fence, Revision};
 pub use leases::{Leases, Quorum};
 pub use moves::Moves;
-pub(super) use sessions::{Bystanders, SessionReport, Sessions};
+pub(super) use sessions::{AwaitedReports, Bystanders, SessionReport, Sessions, Turn};
 pub use survey::Survey;
 pub(super) use trust::TrustedStores;
 pub(super) use turns::Turns;
-pub(super) use usage::stat_fs;
 pub use weights::Weights;
 
 use std::collections::BTreeMap;

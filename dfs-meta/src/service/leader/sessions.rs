@@ -79,7 +79,16 @@ dfs_common::error_code!(Refusal {
 
 /// Order of the events that this leader saw. It is finer than any clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Turn(u64);
+pub(in crate::service) struct Turn(u64);
+
+/// Sessions whose opens before some turn the leader may not know yet.
+#[derive(Debug)]
+pub(in crate::service) struct AwaitedReports {
+    pub(in crate::service) since: Turn,
+    pub(in crate::service) awaited: BTreeSet<SessionId>,
+    /// Those of them that [`Sessions::silent`] names.
+    pub(in crate::service) silent: BTreeSet<SessionId>,
+}
 
 #[derive(Debug)]
 struct SessionRecord {
@@ -467,6 +476,17 @@ impl Sessions {
             self.orphans.get(inode).is_some_and(is_reported) && !self.is_open(*inode)
         };
         bystanders.files.iter().copied().filter(may_go).collect()
+    }
+
+    pub(in crate::service) fn awaited_reports(&self, now: Moment, since: Option<Turn>) -> AwaitedReports {
+        let since = since.unwrap_or(self.turn);
+        let behind = self
+            .live
+            .iter()
+            .filter(|(_, session)| session.speaks_until() <= Some(since));
+        let awaited: BTreeSet<_> = behind.map(|(&id, _)| id).collect();
+        let silent = &self.silent(now) & &awaited;
+        AwaitedReports { since, awaited, silent }
     }
 
     /// The sessions that have reported the file as open, or have not reported to this leader yet.

@@ -49,7 +49,11 @@ impl Weights {
         self.changed.retain(|node, _| routing.nodes.contains_key(node));
         let domains = Domains::of(routing);
         // The nodes that can take over from each other.
-        let peers_of = |node| domains.confining().map(|kind| domains.number(node, kind));
+        let has_classes = routing.classes.tables.values().any(|tier| tier.class.is_some());
+        let peers_of = |node| {
+            let class = routing.classes.nodes.get(&node).copied().filter(|_| has_classes);
+            (class, domains.confining().map(|kind| domains.number(node, kind)))
+        };
         let is_active = |node: &StorageId| {
             routing
                 .nodes
@@ -60,7 +64,7 @@ impl Weights {
             .filter(|(node, (total, _))| *total > 0 && is_active(node))
             .map(|(node, (total, used))| (node, fillable_bytes(total) as f64, used as f64))
             .collect();
-        let mut sums: BTreeMap<Option<usize>, (f64, f64)> = BTreeMap::new();
+        let mut sums: BTreeMap<_, (f64, f64)> = BTreeMap::new();
         for &(node, capacity, used) in &disks {
             let sum = sums.entry(peers_of(node)).or_default();
             *sum = (sum.0 + capacity, sum.1 + used);
@@ -68,7 +72,7 @@ impl Weights {
         let moving = routing
             .chains
             .values()
-            .filter(|chain| chain.members.len() > REPLICATION_TARGET);
+            .filter(|chain| chain.members.len() > chain.id.copies());
         let moving: BTreeSet<_> = moving
             .flat_map(|chain| &chain.members)
             .map(|member| member.node)

@@ -88,7 +88,7 @@ impl KeepHistory {
 }
 
 fn note_capacity(shared: &Shared, now_s: u64) {
-    let usage = *shared.usage.borrow();
+    let usage = shared.usage.borrow().get(&None).copied().unwrap_or_default();
     if shared.leads() && usage.total_bytes > 0 {
         let sample = Sample {
             used_bytes: usage.total_bytes.saturating_sub(usage.free_bytes),

@@ -40,7 +40,10 @@ pub(in crate::service) async fn grow_tables(shared: Arc<Shared>) {
 }
 
 async fn grow(shared: &Shared, table: Arc<RoutingTable>) -> Result<()> {
-    let planning = dfs_tasks::spawn_blocking(move || dfs_chain::plan_growth(&table));
+    let planning = dfs_tasks::spawn_blocking(move || {
+        let mut tiers = std::iter::once(dfs_common::Tier::default()).chain(table.classes.tiers());
+        tiers.find_map(|tier| dfs_chain::plan_tables(&table, tier).ok().flatten())
+    });
     let planned = planning.await.map_err(RequestError::CutOff)?;
     if let Some(event) = planned {
         shared

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use dfs_common::erasure::DATA_SHARDS;
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::{
     ChainId, ChunkIndex, CutEpoch, DataId, Error, ErrorCode, InodeId, Result, RetryClass, SessionId, VolumeId,
@@ -229,6 +230,10 @@ async fn remove_on(shared: &Shared, (chain, volume): (ChainId, VolumeId), data_i
         let Some(info) = table.chain(chain) else {
             return Ok(());
         };
+        // The chain's next member finds these shards gone from the rest of the set, and drops them.
+        if info.head().is_none() && chain.shard().is_some_and(|(set, _)| set.serving(&table) >= DATA_SHARDS) {
+            return Ok(());
+        }
         let Some((head, address)) = info.head().and_then(|head| Some((head, table.address(head)?))) else {
             continue;
         };

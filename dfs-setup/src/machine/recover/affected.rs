@@ -92,7 +92,10 @@ async fn harm(
         .last_change
         .is_none_or(|last| file.ctime.nanos >= last.nanos - RECENT_NS);
     // A move leaves the ctime alone. If its end is lost, the row hides the writes that followed.
-    let is_moving = file.file.as_ref().is_some_and(|it| it.placement == Placement::Moving);
+    let is_moving = file
+        .file
+        .as_ref()
+        .is_some_and(|it| matches!(it.placement, Placement::Moving | Placement::Leaving));
     Ok((has_old_chain || is_recent || is_moving || fresh.is_some()).then_some(Harm::MayBeOld))
 }
 

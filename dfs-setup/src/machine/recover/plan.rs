@@ -50,7 +50,14 @@ impl Plan {
     }
 
     pub(crate) fn chains_with(&self, routing: &RoutingTable, left: Remains) -> BTreeSet<ChainId> {
-        let chains = routing.chains.values();
+        // A lost shard is rebuilt, if four of its set are left.
+        let is_kept = |chain: &&dfs_common::ChainInfo| remains(chain, &self.lost_nodes) == Remains::InSync;
+        let can_be_rebuilt = |chain: ChainId| {
+            chain
+                .shard()
+                .is_some_and(|(set, _)| set.infos(routing).filter(is_kept).count() >= dfs_common::erasure::DATA_SHARDS)
+        };
+        let chains = routing.chains.values().filter(|it| !can_be_rebuilt(it.id));
         chains
             .filter(|it| remains(it, &self.lost_nodes) == left)
             .map(|it| it.id)

@@ -3,21 +3,26 @@
 //! A file gets a *claim* on each base before it shows it. Truncations, purges and the removal of
 //! snapshots leave claims alone; the leader looks for those that nothing needs.
 //!
+//! There may be as many cold bases as files, so the search reads only the claims that have a
+//! *note*. A claim gets one when it is made for a clone, and when a row stops showing its base.
+//!
 //! Invariant: a base exists as long as a row of an inode or a saved row names it.
 
 use std::collections::BTreeSet;
 
 use dfs_common::clone::{BASES_MAX, BaseId, LAYERS_MAX};
 use dfs_common::id::SnapshotId;
+use dfs_common::inline::Placement;
 use dfs_common::wire::clones::BaseAge;
 use dfs_common::wire::snapshots::CLONES_LISTED_MAX;
-use dfs_common::{DataId, InodeId, Timestamp};
+use dfs_common::{DataId, InodeId, Timestamp, VolumeId};
 
 use super::catalog::Phase;
 use super::saved::versions_of;
 use crate::command::{NewBase, Outcome};
 use crate::data_ids;
 use crate::obstacle::{OpError, OpResult};
+use crate::ops::tiering::add_detached;
 use crate::refusal::Refusal;
 use crate::release::has_protocol_37;
 use crate::rows::{BaseRow, CloneRow, InodeRow};
@@ -50,7 +55,7 @@ const fn has_share(own: usize, all: usize, length_bytes: u64) -> bool {
 }
 
 fn all_of(data: DataId) -> [BaseId; 2] {
-    [0, u32::MAX].map(|id| BaseId {
+    [1, u32::MAX].map(|id| BaseId {
         data,
         snapshot: SnapshotId(id),
     })
@@ -67,10 +72,17 @@ fn is_shown<R: Rows + ?Sized>(rows: &R, (base, inode): Claim, claim: CloneRow) -
     Ok(saved.iter().any(|(.., row)| row.as_ref().is_some_and(shows)))
 }
 
-fn is_unused<R: Rows + ?Sized>(rows: &R, (base, inode): Claim, now: Timestamp) -> Result<bool, StoreError> {
+/// The claim, unless the change that it was made for may still come.
+fn old_claim<R: Rows + ?Sized>(rows: &R, (base, inode): Claim, now: Timestamp) -> Result<Option<CloneRow>, StoreError> {
     let claim: Option<CloneRow> = store::get(rows, &keys::clone(base, inode))?;
-    let old = claim.filter(|claim| now.nanos.abs_diff(claim.since.nanos) > CLAIM_NANOS.unsigned_abs());
-    old.map_or(Ok(false), |claim| Ok(!is_shown(rows, (base, inode), claim)?))
+    Ok(claim.filter(|claim| now.nanos.abs_diff(claim.since.nanos) > CLAIM_NANOS.unsigned_abs()))
+}
+
+/// Whether `ReleaseBases` has anything to do about it. A note goes in any case.
+fn is_unused<R: Rows + ?Sized>(rows: &R, which: Claim, now: Timestamp) -> Result<bool, StoreError> {
+    old_claim(rows, which, now)?.map_or(Ok(false), |claim| {
+        Ok(which.0.is_cold() || !is_shown(rows, which, claim)?)
+    })
 }
 
 impl<S: Store> Applier<'_, S> {
@@ -112,8 +124,10 @@ impl<S: Store> Applier<'_, S> {
         if new.row.below.0.len() >= LAYERS_MAX {
             return refused("the source is a clone of too many clones");
         }
-        if !new.row.below.bases().all(|base| self.snapshots.bases.contains(&base)) {
-            return refused("the source has changed");
+        for base in new.row.below.bases() {
+            if self.rows.get(&keys::base(base))?.is_none() {
+                return refused("the source has changed");
+            }
         }
         let ((snapshot, age), mut row) = (self.choose_base(new)?, new.row.clone());
         row.layer.base.snapshot = snapshot;
@@ -143,18 +157,32 @@ impl<S: Store> Applier<'_, S> {
         })?;
         for base in row.below.bases().chain([id]) {
             self.rows.put(keys::clone(base, new.target), claim.clone());
+            if base.is_cold() {
+                self.rows.put(keys::searched_claim(base, new.target), Vec::new());
+            }
         }
         Ok((id, age))
     }
 
     pub(in crate::state) fn release_bases(&mut self, claims: &[Claim], now: Timestamp) -> Result<Outcome, StoreError> {
         for &(base, inode) in claims {
-            if !is_unused(&self.rows, (base, inode), now)? {
+            let Some(claim) = old_claim(&self.rows, (base, inode), now)? else {
+                continue;
+            };
+            if base.is_cold() {
+                self.rows.delete(keys::searched_claim(base, inode));
+            }
+            if is_shown(&self.rows, (base, inode), claim)? {
                 continue;
             }
             self.rows.delete(keys::clone(base, inode));
             let [from, to] = [0, u64::MAX].map(|inode| keys::clone(base, InodeId(inode)));
-            if self.rows.scan(&from, &to, 1)?.is_empty() {
+            if !self.rows.scan(&from, &to, 1)?.is_empty() {
+                continue;
+            }
+            if base.is_cold() {
+                self.release_cold(base, claim.volume, now)?;
+            } else {
                 self.rows.delete(keys::base(base));
                 self.snapshots.to_mut().bases.remove(&base);
                 if self.snapshots.to_mut().base_volumes.remove(&base).is_some() {
@@ -165,11 +193,21 @@ impl<S: Store> Applier<'_, S> {
         }
         Ok(Outcome::Done)
     }
+
+    /// Hands the shards to the purge.
+    fn release_cold(&mut self, base: BaseId, volume: VolumeId, now: Timestamp) -> Result<(), StoreError> {
+        if let Some(row) = store::get::<BaseRow, _>(&self.rows, &keys::base(base))? {
+            let data = (Some(base.data), row.layer.layout.table);
+            add_detached((&mut self.rows, &mut self.counters), data, volume, now)?;
+            self.rows.delete(keys::base(base));
+        }
+        Ok(())
+    }
 }
 
 impl<S: Store> State<S> {
     pub fn has_bases(&self) -> bool {
-        !self.cache.read().snapshots.bases.is_empty()
+        !self.cache.read().snapshots.bases.is_empty() || self.page(b"W", b"X", 1).is_ok_and(|notes| !notes.is_empty())
     }
 
     /// The unused claims in one page, and the claim after which the next page begins.
@@ -180,8 +218,10 @@ impl<S: Store> State<S> {
     ) -> Result<(Vec<Claim>, Option<Claim>), StoreError> {
         let from = after.map_or_else(|| b"C".to_vec(), |(base, inode)| keys::clone(base, inode.next()));
         let page = self.page(&from, b"D", SEARCHED_CLAIMS)?;
+        // Each note is removed once it is examined, so they need no cursor.
+        let notes = self.page(b"W", b"X", SEARCHED_CLAIMS)?;
         let mut unused = Vec::new();
-        for claim in page.iter().filter_map(|(key, _)| keys::clone_of(key)) {
+        for claim in page.iter().chain(&notes).filter_map(|(key, _)| keys::clone_of(key)) {
             let _cache = self.cache.read();
             unused.extend(is_unused(&self.store, claim, now)?.then_some(claim));
         }
@@ -203,9 +243,17 @@ impl<S: Store> State<S> {
             .filter_map(InodeRow::layers)
             .flat_map(|layers| layers.bases().map(|base| base.data));
         let mut found = BTreeSet::new();
-        for data in bases.chain(row.data()).collect::<BTreeSet<_>>() {
+        let own = saved.iter().filter_map(|(.., row)| row.as_ref()?.data());
+        for data in bases
+            .chain(own)
+            .chain(row.data())
+            .chain(row.identity())
+            .collect::<BTreeSet<_>>()
+        {
             let [from, to] = all_of(data).map(|base| keys::clone(base, InodeId(0)));
-            for (key, value) in self.page(&from, &to, 2 * CLONES_LISTED_MAX)? {
+            let [first, last] = [0, u64::MAX].map(|inode| keys::clone(BaseId::cold(data), InodeId(inode)));
+            let cold = self.page(&first, &last, 2 * CLONES_LISTED_MAX)?;
+            for (key, value) in self.page(&from, &to, 2 * CLONES_LISTED_MAX)?.into_iter().chain(cold) {
                 let (_cache, row) = (self.cache.read(), store::decode(&key, &value)?);
                 if let Some(claim) = keys::clone_of(&key)
                     && is_shown(&self.store, claim, row)?
@@ -214,7 +262,12 @@ impl<S: Store> State<S> {
                 }
             }
             let _cache = self.cache.read();
-            found.extend(data_ids::owner(&self.store, data)?);
+            // After a move, old data belongs to a detached inode until its purge.
+            if let Some(owner) = data_ids::owner(&self.store, data)?
+                && InodeRow::inspect(&self.store, owner, InodeRow::placement)? != Some(Placement::Detached)
+            {
+                found.insert(owner);
+            }
         }
         Ok(found
             .into_iter()

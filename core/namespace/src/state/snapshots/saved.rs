@@ -25,6 +25,10 @@ fn inode_in(key: &[u8]) -> InodeId {
     InodeId(keys::first_id(key).unwrap_or(u64::MAX))
 }
 
+fn cold_base(row: &InodeRow) -> Option<dfs_common::clone::BaseId> {
+    Some(row.layers()?.cold()?.base)
+}
+
 /// The saved rows of an inode, with their keys, the oldest first.
 pub(in crate::state) fn versions_of<R: Rows + ?Sized>(
     rows: &R,
@@ -45,6 +49,9 @@ pub(in crate::state) fn versions_of<R: Rows + ?Sized>(
 impl<S: Store> Applier<'_, S> {
     /// Keeps the rows of the present command, and for snapshots what they replace.
     pub(in crate::state) fn keep(&mut self) -> Result<(), StoreError> {
+        if self.routing.shard_chains().next().is_some() {
+            self.note_dropped_cold_bases()?;
+        }
         let next_inode = self.snapshots.next_inode();
         if next_inode > InodeId(0) {
             let is_saved = |key: &&Key| key.first().is_some_and(|kind| SAVED_KINDS.contains(kind));
@@ -53,6 +60,22 @@ impl<S: Store> Applier<'_, S> {
             old.iter().try_for_each(|key| self.save(key))?;
         }
         self.rows.keep();
+        Ok(())
+    }
+
+    /// Has the search examine the claims whose bases the present command's rows no longer show.
+    fn note_dropped_cold_bases(&mut self) -> Result<(), StoreError> {
+        for (key, before, after) in self.rows.changed(b'i')? {
+            let cold = |value: Option<store::Value>| {
+                let base = |value| Ok(cold_base(store::decode_often(&key, &value)?));
+                value.map_or(Ok::<_, StoreError>(None), base)
+            };
+            if let Some(base) = cold(before)?
+                && cold(after)? != Some(base)
+            {
+                self.rows.put(keys::searched_claim(base, inode_in(&key)), Vec::new());
+            }
+        }
         Ok(())
     }
 
@@ -123,6 +146,13 @@ impl<S: Store> Applier<'_, S> {
             {
                 self.rows.put(keys::saved(volume, key, heir), value);
                 self.rows.put(keys::saved_mark(heir, key), Vec::new());
+            }
+            if key.starts_with(b"i")
+                && self.routing.shard_chains().next().is_some()
+                && let Some(Some(row)) = store::get::<SavedRow, _>(&self.rows, &keys::saved(volume, key, id))?
+                && let Some(base) = cold_base(&store::decode(key, &row)?)
+            {
+                self.rows.put(keys::searched_claim(base, inode_in(key)), Vec::new());
             }
             self.rows.delete(keys::saved(volume, key, id));
             self.rows.delete(mark);

@@ -1,0 +1,35 @@
+//! Calls about classes and tiering rules.
+
+use std::collections::BTreeMap;
+
+use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update};
+use dfs_common::wire::tiering::{TierAnswer, TierChange, TierRequest, Tiering};
+use dfs_common::{Error, ErrorCode, InodeId, Result};
+
+use super::{AdminClient, mismatch};
+
+/// A server of protocol 36 takes these requests for garbage.
+pub(crate) fn explained(error: Error) -> Error {
+    if error.code != ErrorCode::BadMessage {
+        return error;
+    }
+    dfs_common::wire::tiering::NotFinalized.into()
+}
+
+impl AdminClient {
+    pub async fn change_tiering(&self, change: TierChange) -> Result<()> {
+        let answer = self.ask(&Update::Tier(change).once(), "a change of tiering").await;
+        answer.map(drop).map_err(explained)
+    }
+
+    /// With the paths of the directories that have rules.
+    pub async fn tiering(&self) -> Result<(Tiering, BTreeMap<InodeId, String>)> {
+        let answer = self
+            .ask(&MetaRequest::Tier(TierRequest::Status), "the rules of tiering")
+            .await;
+        match answer.map_err(explained)? {
+            MetaResponse::Tier(TierAnswer::Status(tiering, paths)) => Ok((*tiering, paths)),
+            _ => Err(mismatch("metadata server")),
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! Policies as bytes and as text. Without a class, both are those of earlier releases.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::{ConflictPolicy, Policy, PolicyChange};
+use crate::class::ClassName;
+use crate::level::Level;
+use crate::trash::TrashTime;
+
+/// The variants of [`ConflictPolicy`], and one that also carries a class.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Conflict<T> {
+    LastWriteWins,
+    KeepBoth,
+    Application,
+    Classed(T),
+}
+
+impl<T> Conflict<T> {
+    const fn of(policy: ConflictPolicy) -> Self {
+        match policy {
+            ConflictPolicy::LastWriteWins => Self::LastWriteWins,
+            ConflictPolicy::KeepBoth => Self::KeepBoth,
+            ConflictPolicy::Application => Self::Application,
+        }
+    }
+
+    fn plain(self) -> Result<ConflictPolicy, T> {
+        match self {
+            Self::LastWriteWins => Ok(ConflictPolicy::LastWriteWins),
+            Self::KeepBoth => Ok(ConflictPolicy::KeepBoth),
+            Self::Application => Ok(ConflictPolicy::Application),
+            Self::Classed(both) => Err(both),
+        }
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename = "Policy")]
+pub(super) struct StoredPolicy {
+    read: Level,
+    write: Level,
+    conflict: Conflict<(ConflictPolicy, ClassName)>,
+    trash: TrashTime,
+}
+
+impl From<Policy> for StoredPolicy {
+    fn from(it: Policy) -> Self {
+        let classed = it.class.map(|class| Conflict::Classed((it.conflict, class)));
+        Self {
+            read: it.read,
+            write: it.write,
+            conflict: classed.unwrap_or(Conflict::of(it.conflict)),
+            trash: it.trash,
+        }
+    }
+}
+
+impl From<StoredPolicy> for Policy {
+    fn from(it: StoredPolicy) -> Self {
+        let (conflict, class) = match it.conflict.plain() {
+            Ok(conflict) => (conflict, None),
+            Err((conflict, class)) => (conflict, Some(class)),
+        };
+        Self {
+            read: it.read,
+            write: it.write,
+            conflict,
+            trash: it.trash,
+            class,
+        }
+    }
+}
+
+type ClassedChange = (Option<ConflictPolicy>, Option<ClassName>);
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename = "PolicyChange")]
+pub(super) struct StoredChange {
+    read: Option<Level>,
+    write: Option<Level>,
+    conflict: Option<Conflict<ClassedChange>>,
+    trash: Option<TrashTime>,
+}
+
+impl From<PolicyChange> for StoredChange {
+    fn from(it: PolicyChange) -> Self {
+        let classed = it.class.map(|class| Conflict::Classed((it.conflict, class)));
+        Self {
+            read: it.read,
+            write: it.write,
+            conflict: classed.or(it.conflict.map(Conflict::of)),
+            trash: it.trash,
+        }
+    }
+}
+
+impl From<StoredChange> for PolicyChange {
+    fn from(it: StoredChange) -> Self {
+        let (conflict, class) = match it.conflict.map(Conflict::plain).transpose() {
+            Ok(conflict) => (conflict, None),
+            Err((conflict, class)) => (conflict, Some(class)),
+        };
+        Self {
+            read: it.read,
+            write: it.write,
+            conflict,
+            trash: it.trash,
+            class,
+        }
+    }
+}
+
+macro_rules! debug_with_optional_class {
+    ($($name:ident),*) => {$(
+        impl fmt::Debug for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                let mut fields = f.debug_struct(stringify!($name));
+                fields
+                    .field("read", &self.read)
+                    .field("write", &self.write)
+                    .field("conflict", &self.conflict)
+                    .field("trash", &self.trash);
+                if let Some(class) = &self.class {
+                    fields.field("class", class);
+                }
+                fields.finish()
+            }
+        }
+    )*};
+}
+
+debug_with_optional_class!(Policy, PolicyChange);
