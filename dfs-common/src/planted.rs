@@ -143,9 +143,12 @@ bugs! {
         SwappedEarly = "a file is swapped before its copy is durable and read back";
         ShardsMisordered = "the two parity shards are stored in each other's place";
         MissingShardIsHole = "a missing shard is read as zeros";
+        RebuiltEarly = "a new member of a shard chain serves before it has its shards";
+    }
+    /// In the client. Its tests of moves find them.
+    MOVER {
         WritersUnasked = "a file is swapped while a mount has it open for writing";
         LeavingUnnoticed = "a file is opened for writing without ending its move";
-        RebuiltEarly = "a new member of a shard chain serves before it has its shards";
     }
 
     /// Bugs in backups, restores and standbys.

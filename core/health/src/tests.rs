@@ -202,7 +202,7 @@ fn break_it(status: &mut ClusterStatus, code: HealthCode) {
                 code,
                 subject: String::new(),
                 detail: "frozen".into(),
-            })
+            });
         }
         HealthCode::MachineNameShared => locate(status, &["a@10.0.0.1", "a@10.0.0.2", "b"]),
         HealthCode::MachineDown => {

@@ -18,9 +18,13 @@ pub(crate) enum Reason {
     ReadBack(usize),
     #[error("its parity does not give its data")]
     Parity,
+    #[error("only {0} other chains of its erasure set serve")]
+    FewServe(usize),
+    #[error("fewer than four other shards of its chunk exist")]
+    FewShards,
 }
 
 dfs_common::error_code!(Reason {
-    Away => TooFewReplicas,
-    Codec | Lengths | Lost | Damaged | ReadBack | Parity => Corrupt,
+    Away | FewServe => TooFewReplicas,
+    Codec | Lengths | Lost | Damaged | ReadBack | Parity | FewShards => Corrupt,
 });

@@ -15,8 +15,8 @@ pub struct Listing {
 
 /// A chunk of which this chain lacks its shard, or has nearly the only one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Difference {
-    pub chunk: ChunkId,
+pub(crate) struct Difference {
+    pub(crate) chunk: ChunkId,
     has_own: bool,
     /// The other chains that are known to have theirs.
     others: usize,
@@ -24,7 +24,7 @@ pub struct Difference {
 
 /// What to do about a [`Difference`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Need {
+pub(crate) enum Need {
     Nothing,
     Rebuild,
     /// The chain was away when its file was purged.
@@ -37,7 +37,7 @@ impl Difference {
     /// `owner` is what the metadata group says about the data id, after the listings were made.
     ///
     /// Its word alone removes nothing: a shard goes only if its chunk cannot be decoded anyway.
-    pub fn need(&self, owner: Option<InodeId>) -> Need {
+    pub(crate) fn need(&self, owner: Option<InodeId>) -> Need {
         // Until the swap, a copy belongs to the inode with its own number.
         let is_being_written = owner == Some(InodeId(self.chunk.data.number));
         match (owner, self.has_own) {
@@ -52,7 +52,7 @@ impl Difference {
 
 /// Compares pages that begin at the same chunk. `others` are those of the chains that serve.
 /// Returns the differences, and the chunk after which the next pages begin.
-pub fn compare(own: &Listing, others: &[Listing]) -> (Vec<Difference>, Option<ChunkId>) {
+pub(crate) fn compare(own: &Listing, others: &[Listing]) -> (Vec<Difference>, Option<ChunkId>) {
     let last = others.iter().chain([own]).filter_map(|it| it.more_after).min();
     let is_within = |chunk: &&ChunkId| last.is_none_or(|last| **chunk <= last);
     let mut counts: BTreeMap<ChunkId, (bool, usize)> = BTreeMap::new();

@@ -9,6 +9,7 @@ use dfs_common::{BlockIndex, ChunkId, ChunkIndex, ChunkVersion, DataId, ErrorCod
 use futures_util::FutureExt;
 use proptest::prelude::*;
 
+use super::survey::{Need, compare};
 use super::*;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,19 +1,28 @@
 //! Changes a tree as users and administrators do. Many changes are refused, which does not matter.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use dfs_backup::Cluster;
 use dfs_client::fs::FileSystem;
+use dfs_client::tiering::{MoveOutcome, Mover};
 use dfs_client::{IfExists, OpenMode, SyncScope};
+use dfs_common::erasure::CODED_MIN_BYTES;
 use dfs_common::wire::namespace::{Attributes, Caller, FileKind, RenameMode, SetAttributes, XattrMode};
 use dfs_common::wire::snapshots::SnapshotChange;
-use dfs_common::{Account, ErrorCode, FileHandleId, InodeId, Result, ValidName, VolumeChange, VolumeId, VolumeLimits};
+use dfs_common::{
+    Account, ErrorCode, FileHandleId, InodeId, Result, Scheme, Tier, ValidName, VolumeChange, VolumeId, VolumeLimits,
+};
 
 use crate::servers::Servers;
 use crate::steps::{Change, Pick};
 use crate::tree;
 
 pub const ROOT: Caller = Caller { uid: 0, gid: 0 };
+
+/// The files that have moved between tiers, in all histories.
+pub static MOVED: AtomicU64 = AtomicU64::new(0);
 
 type Listed = (String, InodeId, ValidName, Attributes);
 
@@ -115,6 +124,40 @@ impl<'a> Editor<'a> {
             .await
     }
 
+    async fn fill(&self, file: Pick) -> Result<()> {
+        let handle = self.open(self.cluster, file).await?;
+        let bytes: Vec<_> = (0..70_000_u32).map(|at| (at % 251) as u8 ^ self.value).collect();
+        self.close(handle, self.cluster.client.write(handle, 0, bytes.into()).await)
+            .await
+    }
+
+    /// Files that are too small to be coded go to the other class.
+    pub async fn move_files(&self, first: Pick, scheme: Scheme) {
+        let tier = |it: &Attributes| match scheme {
+            Scheme::Coded if it.length_bytes >= CODED_MIN_BYTES => Tier { class: None, scheme },
+            _ => Tier::replicas(["hdd", "ssd"][first / 2 % 2].parse().ok()),
+        };
+        let files = self
+            .all
+            .iter()
+            .map(|it| &it.3)
+            .filter(|it| it.kind == FileKind::Regular);
+        let moves: BTreeMap<_, _> = files
+            .skip(first % 2)
+            .step_by(2)
+            .map(|it| (it.inode, tier(it)))
+            .collect();
+        let mover = self.servers.connect().await;
+        let outcomes = Mover::new(mover.cluster.client.clone())
+            .move_files(&Vec::from_iter(moves))
+            .await;
+        mover.cluster.close().await;
+        for outcome in outcomes {
+            assert!(!matches!(outcome, MoveOutcome::Failed(_)), "{outcome:?}");
+            MOVED.fetch_add(u64::from(outcome == MoveOutcome::Moved), Ordering::Relaxed);
+        }
+    }
+
     async fn write_and_die(&self, file: Pick) -> Result<()> {
         let (length, mount) = (self.file(file)?.length_bytes, self.servers.connect().await);
         let written = async {
@@ -198,6 +241,7 @@ impl<'a> Editor<'a> {
                 self.close(from, self.close(to, shared).await).await
             }
             Change::Write(file, at) => self.write(self.open(self.cluster, file).await?, at).await,
+            Change::Fill(file) => self.fill(file).await,
             Change::WriteAndDie(file) => self.write_and_die(file).await,
             Change::Truncate(file, length) => {
                 let (inode, nothing) = (self.file(file)?.inode, SetAttributes::default());

@@ -79,6 +79,9 @@ fn restores_and_standbys_equal_their_backups_after_any_history() {
         searches.into_iter().flat_map(|search| search.join().unwrap()).collect()
     });
     assert!(failed.is_empty(), "{}", failed.join("\n\n"));
+    let moved = changes::MOVED.load(std::sync::atomic::Ordering::Relaxed);
+    println!("{moved} files have moved between tiers");
+    assert!(count < 20 || moved > count / 4);
 }
 
 #[test]

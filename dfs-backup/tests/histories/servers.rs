@@ -12,6 +12,7 @@ use dfs_client::{AdminClient, Client, ClientOptions, Reply, Transport};
 use dfs_common::config::ClusterConfig;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
+use dfs_common::wire::tiering::TierChange;
 use dfs_common::{ClusterId, ErrorCode, Incarnation, MetaId, NodeName, Result, Role, StorageId, StoreId};
 use dfs_crypto::certificate::{CertificateAuthority, Credentials};
 use dfs_crypto::{Keyring, RootKey};
@@ -106,7 +107,7 @@ impl Process {
 }
 
 impl Servers {
-    pub fn start(number: u8) -> Arc<Self> {
+    pub fn start(number: u8, has_tiers: bool) -> Arc<Self> {
         let id = ClusterId([number; 16]);
         let servers = Arc::new_cyclic(|servers| Self {
             id,
@@ -122,6 +123,13 @@ impl Servers {
         let submit = |kind| servers.service.submit(kind).unwrap();
         submit(CommandKind::BeginWith(dfs_common::wire::PROTOCOL_VERSION));
         submit(CommandKind::Cluster((1..=3).map(up).collect()));
+        if has_tiers {
+            submit(CommandKind::Cluster((4..=6).map(up).collect()));
+            for node in 1..=6 {
+                let class = if node <= 3 { "ssd" } else { "hdd" }.parse().unwrap();
+                submit(CommandKind::Tier(TierChange::SetClass(StorageId(node), class)));
+            }
+        }
         let routing = servers.service.state().routing();
         let chains = routing.chains.values();
         let settled = chains.map(|it| ClusterEvent::Settled {

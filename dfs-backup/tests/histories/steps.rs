@@ -1,5 +1,7 @@
 //! The steps of a history, and their generator.
 
+use dfs_common::Scheme;
+
 /// Chooses among what exists when the step is taken.
 pub type Pick = usize;
 
@@ -18,6 +20,8 @@ pub enum Change {
     WriteAndDie(Pick),
     Truncate(Pick, u64),
     Punch(Pick, u64),
+    /// Gives a file enough bytes to be erasure-coded.
+    Fill(Pick),
     Link(Pick, Pick, char),
     Rename(Pick, Pick, char),
     RenameDirectory(Pick, Pick, char),
@@ -62,6 +66,9 @@ pub enum Step {
     /// Compares `diff` with the trees, and restores the snapshot, with a program that is killed
     /// once.
     RollBack(u64),
+    /// Every second file of the primary moves to a tier, beginning with this one.
+    Move(Pick, Scheme),
+    MoveStandby(Pick, Scheme),
 }
 
 struct Dice(blake3::OutputReader);
@@ -145,5 +152,24 @@ pub fn random(seed: u64) -> Vec<Step> {
             .into_iter()
             .skip(dice.below(2) as usize),
     );
+    if seed % 4 == 2 {
+        add_moves(&mut dice, &mut steps);
+    }
     steps
+}
+
+fn add_moves(dice: &mut Dice, steps: &mut Vec<Step>) {
+    for at in (8..steps.len()).rev() {
+        let (pick, scheme) = (
+            dice.below(1_000) as Pick,
+            dice.one_of(&[Scheme::Coded, Scheme::Coded, Scheme::Replicas]),
+        );
+        match dice.below(12) {
+            0..=2 => steps.insert(at, Step::Move(pick, scheme)),
+            3 => steps.insert(at, Step::MoveStandby(pick, scheme)),
+            4 | 5 => steps.insert(at, Step::Change(Change::Fill(pick))),
+            _ => {}
+        }
+    }
+    steps.splice(8..8, [0, 1].map(|pick| Step::Change(Change::Fill(pick))));
 }

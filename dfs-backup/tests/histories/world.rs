@@ -83,8 +83,22 @@ impl Site {
         let note = |bytes: std::ops::Range<u64>| has_data |= !bytes.is_empty();
         self.mount.cluster.client.find_ranges(file, None, note).await.unwrap();
         let data = file.file.as_ref().map(|it| it.data);
-        self.servers.storage.lock().damaged.extend(data);
+        let bases = file
+            .file
+            .iter()
+            .flat_map(|it| it.layers.bases())
+            .filter(|it| it.is_cold());
+        self.servers
+            .storage
+            .lock()
+            .damaged
+            .extend(bases.map(|it| it.data).chain(data));
         has_data
+    }
+
+    async fn move_files(&self, first: Pick, scheme: dfs_common::Scheme) {
+        let editor = Editor::new(&self.servers, &self.mount.cluster, InodeId::ROOT, 0).await;
+        editor.move_files(first, scheme).await;
     }
 
     async fn tree(&self, path: &[ValidName]) -> Tree {
@@ -129,7 +143,12 @@ impl World {
             wait_delete_per_call: call,
             ..ThrottleConfig::default()
         };
-        let mut spares: Vec<_> = (1..=2 + spares.count() as u8).map(Servers::start).collect();
+        let has_tiers = steps
+            .iter()
+            .any(|it| matches!(it, Step::Move(..) | Step::MoveStandby(..)));
+        let mut spares: Vec<_> = (1..=2 + spares.count() as u8)
+            .map(|it| Servers::start(it, has_tiers))
+            .collect();
         Self {
             objects: Arc::new(ThrottledStore::new(InMemory::new(), delays)),
             primary: Site::new(spares.remove(0)).await,
@@ -262,7 +281,7 @@ impl World {
 
     async fn back_up_and_compare(&self) -> Outcome<(Manifest, Tree)> {
         let (wanted, manifest) = (self.primary.tree(&self.path).await, self.back_up(None).await?.unwrap());
-        let fresh = Site::new(Servers::start(0)).await;
+        let fresh = Site::new(Servers::start(0, false)).await;
         self.restore(&fresh, &manifest, None).await?;
         self.compare("a restore", &wanted, &fresh).await?;
         fresh.mount.cluster.close().await;
@@ -452,6 +471,8 @@ impl World {
             Step::Tamper(change) => self.tamper(change).await?,
             Step::Damage(file) => self.damage_standby(file).await?,
             Step::Snapshot(directory) => self.take_snapshot(directory).await,
+            Step::Move(first, scheme) => self.primary.move_files(first, scheme).await,
+            Step::MoveStandby(first, scheme) => self.standby.move_files(first, scheme).await,
             Step::RollBack(ms) => self.roll_back(ms).await?,
         }
         Ok(())

@@ -24,5 +24,6 @@ mod predictions;
 mod prefetch;
 mod sharing;
 mod silent_logs;
+mod tiering;
 mod two_mounts;
 mod walks;

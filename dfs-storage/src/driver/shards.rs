@@ -28,7 +28,7 @@ pub const fn coded_id(shard: ChunkId) -> ChunkId {
     ChunkId::new(shard.data, shard.index.coded_chunk())
 }
 
-pub(crate) const fn whole_run(payload: &Bytes, version: ChunkVersion) -> BlockRun {
+pub const fn whole_run(payload: &Bytes, version: ChunkVersion) -> BlockRun {
     BlockRun {
         first: BlockIndex(0),
         blocks: (payload.len() / BLOCK_BYTES) as u32,
@@ -82,6 +82,17 @@ impl<C> Driver<C> {
             chunks: listed.iter().map(|it| it.0).filter(is_whole).map(coded_id).collect(),
             more_after: listed.get(LISTED_MAX - 1).map(|it| coded_id(it.0)),
         }
+    }
+
+    /// The same for another node of the set, which must be able to rely on it.
+    pub fn list_served_shards(&self, chain: ChainId, after: Option<ChunkId>, now_ms: u64) -> Result<Listing> {
+        let listing = self.list_shards(chain, after);
+        // Checked last: a member that has left may have deleted shards meanwhile.
+        let state = self.routing().chain(chain).and_then(|it| it.state_of(self.id));
+        if !self.has_lease(now_ms) || state != Some(MemberState::Serving) {
+            return Err(ErrorCode::TooFewReplicas.into());
+        }
+        Ok(listing)
     }
 
     /// Stores a shard in a chain without a head, in which this node waits. No mutation and no

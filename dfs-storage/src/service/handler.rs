@@ -344,13 +344,9 @@ async fn answer_itself(node: &Arc<Node>, from: StorageId, request: StorageReques
         StorageRequest::NodeStatus => status(node),
         StorageRequest::Shards { chain, after } => {
             check_peer(node, from, chain).await?;
-            let listing = moved(usize::MAX, || node.driver.list_shards(chain, after));
-            // Checked last: a member that has left may have deleted shards meanwhile.
-            if !node.has_lease()
-                || node.routing().chain(chain).and_then(|it| it.state_of(node.id)) != Some(MemberState::Serving)
-            {
-                return Err(dfs_common::ErrorCode::TooFewReplicas.into());
-            }
+            let listing = moved(usize::MAX, || {
+                node.driver.list_served_shards(chain, after, node.clock.now_ms())
+            })?;
             StorageResponse::Shards {
                 chunks: listing.chunks,
                 more_after: listing.more_after,

@@ -31,7 +31,8 @@ impl World {
             }
             Some(Ok(CopyStep::Done(report))) => self.copy_ended(at, chain, &copy, Ok(report)),
             Some(Err(error)) => {
-                if error.code == ErrorCode::Internal {
+                // A disk that is damaged on purpose may fail the read.
+                if error.code == ErrorCode::Internal && self.schedule.character.victim != Some(at) {
                     self.fail("I4", error.detail.clone());
                 }
                 self.copy_ended(at, chain, &copy, Err(error));

@@ -2,25 +2,33 @@
 
 use std::sync::Arc;
 
-use dfs_common::Timestamp;
+use dfs_common::{ErrorCode, Timestamp};
 use dfs_meta::service::{Leases, Moment};
 use dfs_namespace::command::{Command, CommandKind, Outcome};
 
 use crate::event::{Event, ProcessEvent};
 use crate::group::{Asker, PROPOSE_DEADLINE_MS, SERVERS, moves};
 use crate::network::{CLIENT_PLACE, GROUP};
-use crate::schedule::{Kind, NODES};
+use crate::schedule::Kind;
 use crate::world::World;
 
 /// Of a thousand proposals, the number that stall the log for a while.
 const STALLS_PER_MILLE: u64 = 3;
 
+/// With tiering, the time of commands runs faster, so that unused bases are released in a run.
+const TIME_LAPSE: i64 = 20;
+
 impl World {
+    pub(crate) const fn time_of_commands(&self) -> Timestamp {
+        let lapse = if self.schedule.character.tiering { TIME_LAPSE } else { 1 };
+        Timestamp::from_nanos(self.now as i64 * 1_000_000 * lapse)
+    }
+
     pub(crate) fn propose(&mut self, kind: CommandKind, asker: Asker) -> u64 {
         self.group.next_proposal += 1;
         let proposal = self.group.next_proposal;
         let command = Command {
-            time: Timestamp::from_nanos(self.now as i64 * 1_000_000),
+            time: self.time_of_commands(),
             kind,
         };
         self.group.proposals.insert(proposal, (command, asker));
@@ -70,14 +78,20 @@ impl World {
         }
         let table = self.group.servers[leader].state.routing();
         if table.version != before.version {
-            for node in 0..NODES {
+            for node in 0..self.nodes.len() {
                 if self.nodes[node].is_up() && !self.lost(GROUP, node) {
                     let delay = self.delay_ms();
                     self.after_in_process(node, delay, ProcessEvent::Table(Arc::clone(&table)));
                 }
             }
         }
-        if let Asker::Namer { namer, attempt } = asker
+        if let Asker::Task { call } = asker
+            && !self.lost(GROUP, CLIENT_PLACE)
+        {
+            self.outcomes.insert(call, outcome);
+            let (delay, result) = (self.delay_ms(), Box::new(Err(ErrorCode::Timeout.into())));
+            self.after(delay, Event::Answer { call, result });
+        } else if let Asker::Namer { namer, attempt } = asker
             && !self.lost(GROUP, CLIENT_PLACE)
         {
             let delay = self.delay_ms();
@@ -150,7 +164,7 @@ impl World {
         }
         let routing = group.servers[leader].state.routing();
         group.leases = Leases::new(Moment::from_ms(self.now), &routing);
-        group.moves = moves(self.now);
+        group.moves = moves(self.now, self.schedule.character);
         group.leader = Some(leader);
         group.last_commit_ms = self.now;
         group.reports.clear();

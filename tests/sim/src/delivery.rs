@@ -3,11 +3,13 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
-use dfs_common::wire::storage::StorageRequest;
+use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::{Error, ErrorCode, StorageId};
 use dfs_replica::{Answer, EPOCH_WAIT_MS, Input, target};
+use dfs_shard::Listing;
 use dfs_storage::driver::response;
 use dfs_storage::reading::Read;
+use dfs_storage::store::ChunkRead;
 
 use crate::client::REMEMBERED;
 use crate::event::{Event, ProcessEvent};
@@ -155,7 +157,13 @@ impl World {
             // is far shorter than that; in production it is ten seconds.
             return;
         }
-        let Some((chain, epoch)) = target(request) else { return };
+        if matches!(request, StorageRequest::Mutate(it) if self.files.ended.contains(&it.id.session)) {
+            return;
+        }
+        let Some((chain, epoch)) = target(request) else {
+            let answer = self.answer_sibling(to, request);
+            return self.reply(to, call, from, answer);
+        };
         if driver.chain_at(chain, epoch).is_none() && u64::from(tries) * 25 < EPOCH_WAIT_MS {
             self.fetch_table(to);
             self.after(
@@ -186,6 +194,31 @@ impl World {
         });
         if let Some(Err(error)) = asked {
             self.reply(to, call, from, Err(error));
+        }
+    }
+
+    /// Answers another node of an erasure set, as the service does.
+    fn answer_sibling(&mut self, at: usize, request: &StorageRequest) -> Result<Reply, Error> {
+        let (node, now) = (&mut self.nodes[at], self.now);
+        let driver = node.driver.clone().ok_or(ErrorCode::Unreachable)?;
+        match *request {
+            StorageRequest::Shards { chain, after } => {
+                let Listing { chunks, more_after } = driver.list_served_shards(chain, after, node.clock_ms(now))?;
+                Ok((StorageResponse::Shards { chunks, more_after }, Bytes::new()))
+            }
+            StorageRequest::CopyBlocks {
+                chunk, first, blocks, ..
+            } => {
+                let read = driver.store().read(chunk, first, blocks).map_err(Error::from);
+                node.rotten.extend(
+                    read.as_ref()
+                        .is_err_and(|it| it.code == ErrorCode::Corrupt)
+                        .then_some(chunk),
+                );
+                let ChunkRead { version, runs, payload } = read?;
+                Ok((StorageResponse::Read { version, runs }, payload))
+            }
+            _ => Err(ErrorCode::BadMessage.into()),
         }
     }
 
@@ -225,6 +258,11 @@ impl World {
         let Some(known) = self.calls.remove(&call) else { return };
         match known {
             Call::Client { client, attempt } => self.client_answered(client, attempt, result),
+            Call::Task { task, answer, .. } => {
+                if answer.send(result).is_ok() {
+                    self.resume(task);
+                }
+            }
             Call::Node {
                 node,
                 incarnation,

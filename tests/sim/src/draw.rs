@@ -6,7 +6,8 @@ use dfs_disk::sim::Operation;
 use crate::network::{GROUP, OTHERS};
 use crate::random::Random;
 use crate::schedule::{
-    BLOCKS, CHUNKS, CLIENTS, Character, DOOMED, End, Fault, Kind, NAMERS, NODES, Op, STORM_MS, Schedule, Step, What,
+    BLOCKS, CHUNKS, CLIENTS, Character, DOOMED, Deed, End, FILES, Fault, Kind, NAMERS, Op, STORM_MS, Schedule, Step,
+    TIERING_NODES, What,
 };
 use crate::stories;
 
@@ -29,9 +30,43 @@ fn draw_level(random: &mut Random, policy: Policy) -> Level {
     policy.unwrap_or(any)
 }
 
+fn draw_character(random: &mut Random, tiering: bool) -> Character {
+    let media = random.chance(35);
+    let mut character = Character {
+        loss_percent: if random.chance(50) { random.below(8) } else { 0 },
+        duplicate_percent: if random.chance(50) { random.below(8) } else { 0 },
+        late_percent: if random.chance(30) { random.below(4) } else { 0 },
+        reorder_ms: if random.chance(60) { random.between(1, 20) } else { 0 },
+        copy_ms: if random.chance(40) { random.between(20, 400) } else { 0 },
+        apply_ms: if random.chance(40) { random.between(5, 60) } else { 0 },
+        victim: None,
+        tiering,
+    };
+    character.victim = media.then(|| random.below(character.nodes() as u64) as usize);
+    character
+}
+
 impl Schedule {
+    /// The seeds from here on have tiering.
+    pub const FIRST_WITH_TIERING: u64 = 1_000_000_000_000;
+
+    fn draw_with_tiering(seed: u64) -> Self {
+        let (mut random, mut steps) = (Random::new(seed ^ 0x5eed_0000_0000_0000), Vec::new());
+        let character = draw_character(&mut random, true);
+        faults(&mut random, character, &mut steps);
+        steps.retain(|step| matches!(step.what, What::Fault(_)));
+        // The tiers get their tables first.
+        steps.iter_mut().for_each(|step| step.at_ms += 400);
+        deeds(&mut random, &mut steps);
+        steps.sort_by_key(|step| step.at_ms);
+        Self { seed, character, steps }
+    }
+
     #[must_use]
     pub fn draw(seed: u64) -> Self {
+        if seed >= Self::FIRST_WITH_TIERING {
+            return Self::draw_with_tiering(seed);
+        }
         let mut random = Random::new(seed ^ 0x5eed_0000_0000_0000);
         let mut steps = Vec::new();
         if random.below(STORY_EVERY) == 0 {
@@ -41,16 +76,7 @@ impl Schedule {
             let character = Character::default();
             return Self { seed, character, steps };
         }
-        let media = random.chance(35);
-        let character = Character {
-            loss_percent: if random.chance(50) { random.below(8) } else { 0 },
-            duplicate_percent: if random.chance(50) { random.below(8) } else { 0 },
-            late_percent: if random.chance(30) { random.below(4) } else { 0 },
-            reorder_ms: if random.chance(60) { random.between(1, 20) } else { 0 },
-            copy_ms: if random.chance(40) { random.between(20, 400) } else { 0 },
-            apply_ms: if random.chance(40) { random.between(5, 60) } else { 0 },
-            victim: media.then(|| random.below(NODES as u64) as usize),
-        };
+        let character = draw_character(&mut random, false);
         faults(&mut random, character, &mut steps);
         ops(&mut random, &mut steps);
         if seed % SNAPSHOTS_EVERY == SNAPSHOTS_EVERY / 2 {
@@ -89,7 +115,7 @@ fn faults(random: &mut Random, character: Character, steps: &mut Vec<Step>) {
         let kind = random.below(FAULTS);
         if kind == CASCADE && allowed & (1 << kind) != 0 && character.victim.is_none() {
             let chunk = random.below(CHUNKS);
-            at = stories::cascade(random, chunk, at, steps) + random.between(20, 1_500);
+            at = stories::cascade(random, (chunk, character.nodes()), at, steps) + random.between(20, 1_500);
         } else if allowed & (1 << kind) != 0
             && let Some(fault) = draw_fault(random, kind, character)
         {
@@ -104,7 +130,7 @@ fn faults(random: &mut Random, character: Character, steps: &mut Vec<Step>) {
 }
 
 fn draw_fault(random: &mut Random, kind: u64, character: Character) -> Option<Fault> {
-    let any = random.below(NODES as u64) as usize;
+    let any = random.below(character.nodes() as u64) as usize;
     // If one disk may fail for good, no other node may fail. Otherwise the last good copy could be
     // lost.
     let node = character.victim.unwrap_or(any);
@@ -148,9 +174,9 @@ fn draw_fault(random: &mut Random, kind: u64, character: Character) -> Option<Fa
             ms: random.between(10, 300),
             until_ms: ms,
         },
-        8 => draw_cut(random, Kind::FullPartition, node, ms),
-        9 => draw_cut(random, Kind::PartialPartition, node, ms),
-        10 => draw_cut(random, Kind::OneWayPartition, node, ms),
+        8 => draw_cut(random, Kind::FullPartition, (node, character.nodes()), ms),
+        9 => draw_cut(random, Kind::PartialPartition, (node, character.nodes()), ms),
+        10 => draw_cut(random, Kind::OneWayPartition, (node, character.nodes()), ms),
         11 => Fault::ClockJump {
             node,
             ms: random.between(50, 5_000),
@@ -174,7 +200,7 @@ fn draw_fault(random: &mut Random, kind: u64, character: Character) -> Option<Fa
         17 if random.chance(15) => Fault::StandStill {
             ms: random.between(60_000, 7_200_000),
         },
-        19 => draw_scarcity(random, character.victim, ms),
+        19 => draw_scarcity(random, character, ms),
         _ => return None,
     })
 }
@@ -197,13 +223,13 @@ fn draw_media_fault(random: &mut Random, node: usize) -> Fault {
     }
 }
 
-fn draw_cut(random: &mut Random, kind: Kind, node: usize, ms: u64) -> Fault {
+fn draw_cut(random: &mut Random, kind: Kind, (node, nodes): (usize, usize), ms: u64) -> Fault {
     let other = if kind == Kind::FullPartition {
         OTHERS
     } else if random.chance(50) {
         GROUP
     } else {
-        (node + 1) % NODES
+        (node + 1) % nodes
     };
     Fault::Cut {
         kind,
@@ -213,7 +239,7 @@ fn draw_cut(random: &mut Random, kind: Kind, node: usize, ms: u64) -> Fault {
     }
 }
 
-fn draw_scarcity(random: &mut Random, victim: Option<usize>, ms: u64) -> Fault {
+fn draw_scarcity(random: &mut Random, character: Character, ms: u64) -> Fault {
     // Not `Sync`: a failed sync condemns the store, whatever the errno.
     let operation = [Operation::Create, Operation::Replace, Operation::Read, Operation::Write];
     let kind = if random.chance(50) {
@@ -222,7 +248,9 @@ fn draw_scarcity(random: &mut Random, victim: Option<usize>, ms: u64) -> Fault {
         Kind::MemoryOut
     };
     Fault::Scarce {
-        nodes: victim.map_or_else(|| random.between(1, (1 << NODES) - 1), |victim| 1 << victim),
+        nodes: character
+            .victim
+            .map_or_else(|| random.between(1, (1 << character.nodes()) - 1), |victim| 1 << victim),
         kind,
         operation: operation[random.below(if kind == Kind::MemoryOut { 4 } else { 2 }) as usize],
         ms,
@@ -317,5 +345,40 @@ fn snapshots(random: &mut Random, steps: &mut Vec<Step>) {
             what: What::Snapshot { removed },
         });
         at_ms += random.between(20, 900);
+    }
+}
+
+fn deeds(random: &mut Random, steps: &mut Vec<Step>) {
+    let mut add = |at_ms, what| steps.push(Step { at_ms, what });
+    for file in 0..FILES {
+        add(
+            200,
+            What::File {
+                file,
+                deed: Deed::Write,
+            },
+        );
+    }
+    let (mut at_ms, gap_ms) = (500, random.between(100, 600));
+    while at_ms < STORM_MS + 500 {
+        let deed = match random.below(100) {
+            0..=11 => Deed::Write,
+            12..=46 => Deed::Encode,
+            47..=61 => Deed::Replicate {
+                is_classed: random.chance(50),
+            },
+            62..=63 => Deed::Remove,
+            64..=75 => Deed::Read {
+                after_ms: random.below(3_000),
+            },
+            _ => Deed::Read { after_ms: 0 },
+        };
+        let file = random.below(FILES as u64) as usize;
+        add(at_ms, What::File { file, deed });
+        at_ms += random.between(1, gap_ms);
+    }
+    if random.chance(30) {
+        let (node, ms) = (random.below(TIERING_NODES as u64) as usize, random.between(300, 4_000));
+        add(random.between(1_000, STORM_MS - 2_000), What::Drain { node, ms });
     }
 }

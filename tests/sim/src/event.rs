@@ -114,6 +114,8 @@ pub(crate) enum ProcessEvent {
     },
     /// The store is read for a request that its member has admitted.
     Fetch(Box<Waiting>),
+    /// The node begins to look after its shards.
+    KeepShards,
     Beat,
     UrgentBeat,
     BeatAnswered(Beat, Box<HeartbeatAnswer>),

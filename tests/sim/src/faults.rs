@@ -7,7 +7,7 @@ use dfs_disk::sim::{Image, Mishap, Operation};
 use crate::event::{Event, Undo};
 use crate::network::{GROUP, OTHERS};
 use crate::random::Random;
-use crate::schedule::{CLIENTS, Fault, Kind, NODES};
+use crate::schedule::{CLIENTS, Fault, Kind};
 use crate::world::World;
 
 /// Downtime beyond which a restart counts as late, because the others have gone on by then.
@@ -132,7 +132,10 @@ impl World {
                 self.fired(Kind::LeaderDeaf);
                 self.leader_deaf(ms);
             }
-            Fault::ClientCrash { client } => self.client_crash(client),
+            Fault::ClientCrash { client } => {
+                self.client_crash(client);
+                self.crash_movers();
+            }
             Fault::StandStill { ms } => {
                 self.fired(Kind::EverybodyStoodStill);
                 self.stood_still_ms += ms;
@@ -159,16 +162,16 @@ impl World {
         if first_bit(apart_ms) {
             (0..CLIENTS).for_each(|client| self.client_crash(client));
         }
-        for turn in 0..NODES {
-            self.kill((first + turn) % NODES, 20 + apart_ms * turn as u64);
+        for turn in 0..self.nodes.len() {
+            self.kill((first + turn) % self.nodes.len(), 20 + apart_ms * turn as u64);
         }
     }
 
     fn power_all(&mut self, first: usize, apart_ms: u64, torn: Option<u64>) {
         self.fired(Kind::AllPowerCut);
-        for turn in 0..NODES {
+        for turn in 0..self.nodes.len() {
             self.power(
-                (first + turn) % NODES,
+                (first + turn) % self.nodes.len(),
                 20 + apart_ms * turn as u64,
                 torn.map(|seed| seed ^ turn as u64),
             );
@@ -183,7 +186,7 @@ impl World {
             self.fired(Kind::DeathsAtRest);
         }
         for turn in 0..count {
-            let node = (first + turn) % NODES;
+            let node = (first + turn) % self.nodes.len();
             let down_ms = back_ms + apart_ms * 2 * (count - turn) as u64;
             let next = if power >> (turn * 2 + 16) & 3 == 3 {
                 Fault::Pause { node, ms: down_ms }
@@ -201,7 +204,10 @@ impl World {
         self.fired(kind);
         let until = self.now + ms;
         let ends: Vec<usize> = if b == OTHERS {
-            (0..NODES).filter(|&other| other != a).chain([OTHERS, GROUP]).collect()
+            (0..self.nodes.len())
+                .filter(|&other| other != a)
+                .chain([OTHERS, GROUP])
+                .collect()
         } else {
             vec![b]
         };
@@ -218,7 +224,7 @@ impl World {
             Kind::DescriptorsOut => dfs_common::errno::EMFILE,
             _ => dfs_common::errno::ENOMEM,
         };
-        for at in (0..NODES).filter(|at| nodes >> at & 1 == 1) {
+        for at in (0..self.nodes.len()).filter(|at| nodes >> at & 1 == 1) {
             self.nodes[at].disk.fail(operation, 0, errno);
             self.after(ms, Event::Undo(Undo::Scarce(at)));
         }
@@ -302,8 +308,8 @@ impl World {
             Undo::Disk(node) => self.nodes[node].disk.limit(u64::MAX),
             Undo::Stale { node, apart_ms } => {
                 self.fired(Kind::StaleFirst);
-                for turn in 1..NODES {
-                    self.kill((node + turn) % NODES, 200 + apart_ms * turn as u64);
+                for turn in 1..self.nodes.len() {
+                    self.kill((node + turn) % self.nodes.len(), 200 + apart_ms * turn as u64);
                 }
             }
             Undo::Replace {
@@ -323,7 +329,7 @@ impl World {
     /// Restarts every node that has reported a failed store, as an operator would. The node then
     /// decides what to do with the store.
     pub(crate) fn look_after(&mut self) {
-        for at in 0..NODES {
+        for at in 0..self.nodes.len() {
             if self.nodes[at].is_up() && self.nodes[at].has_failed {
                 self.kill(at, 100);
             }
@@ -332,7 +338,7 @@ impl World {
 
     /// Counts every mishap that has happened, once.
     pub(crate) fn count_mishaps(&mut self) {
-        for at in 0..NODES {
+        for at in 0..self.nodes.len() {
             let happened = self.nodes[at].disk.mishaps();
             let due = std::mem::take(&mut self.nodes[at].due);
             for (kind, before) in due {
@@ -355,7 +361,7 @@ impl World {
         if self.trace.in_words() {
             self.trace.say(format!("{:>8} ms  everything is mended", self.now));
         }
-        for at in 0..NODES {
+        for at in 0..self.nodes.len() {
             let now = self.now;
             self.wake(at);
             let node = &mut self.nodes[at];

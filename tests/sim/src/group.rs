@@ -5,12 +5,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use dfs_common::{ClusterId, InodeId, RoutingTable};
+use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceRead, StatFs};
+use dfs_common::{ClusterId, InodeId, RoutingTable, SessionId};
 use dfs_meta::service::{Leases, Moment, Moves};
 use dfs_namespace::NameHash;
 use dfs_namespace::command::{ClusterEvent, Command, Outcome};
 use dfs_namespace::state::State;
 use dfs_namespace::store::{MemoryStore, Rows as _, keys};
+
+use crate::schedule::Character;
 
 pub(crate) const CLUSTER: ClusterId = ClusterId([7; 16]);
 
@@ -27,8 +30,16 @@ pub(crate) const PROPOSE_DEADLINE_MS: u64 = 2_000;
 /// are short here.
 const CALM_MS: u64 = 300;
 
-pub(crate) fn moves(now_ms: u64) -> Moves {
-    Moves::new(Moment::from_ms(now_ms)).after_calm_of(CALM_MS)
+/// With tiering there are spare nodes. They take over soon, so that shards are rebuilt.
+const SPARE_AFTER_MS: u64 = 1_200;
+
+pub(crate) fn moves(now_ms: u64, character: Character) -> Moves {
+    let moves = Moves::new(Moment::from_ms(now_ms)).after_calm_of(CALM_MS);
+    if character.tiering {
+        moves.sparing_after(SPARE_AFTER_MS)
+    } else {
+        moves
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -122,6 +133,7 @@ impl Server {
 pub(crate) enum Asker {
     Nobody,
     Namer { namer: usize, attempt: u64 },
+    Task { call: u64 },
 }
 
 pub(crate) struct Group {
@@ -147,7 +159,7 @@ pub(crate) struct Group {
 }
 
 impl Group {
-    pub(crate) fn new(now: u64) -> Self {
+    pub(crate) fn new(now: u64, character: Character) -> Self {
         Self {
             servers: (0..SERVERS).map(|_| Server::new()).collect(),
             witness: empty(),
@@ -155,7 +167,7 @@ impl Group {
             leader: Some(0),
             term: 1,
             leases: Leases::new(Moment::from_ms(now), &RoutingTable::default()),
-            moves: moves(now),
+            moves: moves(now, character),
             deaf_until_ms: 0,
             proposals: BTreeMap::new(),
             cluster_in_flight: None,
@@ -203,6 +215,25 @@ impl Group {
                     .unwrap_or_default()
             })
             .collect()
+    }
+
+    /// `None` if it has no name.
+    pub(crate) fn attributes(&self, inode: InodeId) -> Option<Attributes> {
+        self.inode(inode).filter(|found| found.nlink > 0)
+    }
+
+    /// As it was decided.
+    pub(crate) fn inode(&self, inode: InodeId) -> Option<Attributes> {
+        let read = [NamespaceRead::GetAttributes { inode }];
+        match self
+            .witness
+            .read(SessionId::SYSTEM, &read, StatFs::default())
+            .ok()?
+            .pop()?
+        {
+            Ok(NamespaceAnswer::Attributes(found)) => Some(found),
+            _ => None,
+        }
     }
 
     pub(crate) fn leader_state(&self) -> Option<&State<MemoryStore>> {

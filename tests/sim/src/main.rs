@@ -32,6 +32,9 @@ struct Options {
     /// The first seed
     #[arg(long, default_value_t = 1)]
     from: u64,
+    /// Run the seeds in which files move between tiers and are erasure-coded
+    #[arg(long)]
+    tiering: bool,
     /// Run only this seed, and print its last events
     #[arg(long)]
     seed: Option<u64>,
@@ -66,7 +69,12 @@ fn main() -> ExitCode {
     if let Some(seed) = options.seed {
         return one(seed, options.keep.as_deref());
     }
-    let (from, seeds) = (options.from, options.seeds);
+    let skipped = if options.tiering {
+        Schedule::FIRST_WITH_TIERING
+    } else {
+        0
+    };
+    let (from, seeds) = (skipped + options.from, options.seeds);
     let cores = options
         .cores
         .unwrap_or_else(|| std::thread::available_parallelism().map_or(2, std::num::NonZero::get));
@@ -237,14 +245,15 @@ fn found_before(bug: dfs_common::planted::Bug) -> Option<u64> {
 #[cfg(feature = "planted")]
 fn planted(name: &str) -> ExitCode {
     use dfs_common::planted::{Bug, plant};
-    let chosen: Vec<Bug> = Bug::EVERY
+    let bugs = [Bug::EVERY, Bug::TIERING].concat();
+    let chosen: Vec<Bug> = bugs
         .iter()
         .copied()
         .filter(|bug| ["all", "known"].contains(&name) || bug.name() == name || format!("{bug:?}") == name)
         .collect();
     if chosen.is_empty() {
         eprintln!("no planted bug is called {name:?}; there are:");
-        for bug in Bug::EVERY {
+        for bug in bugs {
             eprintln!("  {bug:?}: {}", bug.name());
         }
         return ExitCode::from(2);
@@ -256,7 +265,12 @@ fn planted(name: &str) -> ExitCode {
         plant(Some(bug));
         let mut found = None;
         let searched = if name == "known" { 0 } else { PLANTED_SEEDS };
-        for seed in found_before(bug).into_iter().chain(1..=searched) {
+        let first = if Bug::TIERING.contains(&bug) {
+            Schedule::FIRST_WITH_TIERING
+        } else {
+            1
+        };
+        for seed in found_before(bug).into_iter().chain(first..first + searched) {
             if let Some(violation) = run(&Schedule::draw(seed), Log::Off).violation {
                 found = Some((seed, violation));
                 break;

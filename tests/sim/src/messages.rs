@@ -59,12 +59,18 @@ pub(crate) enum Call {
         client: usize,
         attempt: u64,
     },
+    Task {
+        task: u64,
+        node: Option<usize>,
+        answer: tokio::sync::oneshot::Sender<dfs_common::Result<Reply>>,
+    },
 }
 
 impl Call {
     pub(crate) const fn node(&self) -> Option<usize> {
         match *self {
             Self::Node { node, .. } => Some(node),
+            Self::Task { node, .. } => node,
             Self::Client { .. } => None,
         }
     }

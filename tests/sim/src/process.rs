@@ -14,7 +14,7 @@ use dfs_storage::store::{ChunkStore, StoreError, StoreOptions};
 use crate::event::{Event, ProcessEvent, Undo};
 use crate::group::CLUSTER;
 use crate::node::incarnation_of;
-use crate::schedule::{Kind, NODES};
+use crate::schedule::Kind;
 use crate::world::World;
 
 /// Small, so that logs roll over, checkpoint and compact within seconds.
@@ -82,6 +82,9 @@ impl World {
         let incarnation = node.incarnation;
         self.note(at, "start", incarnation, 0);
         self.after_in_process(at, 1, ProcessEvent::Beat);
+        if self.schedule.character.tiering {
+            self.after_in_process(at, 1, ProcessEvent::KeepShards);
+        }
     }
 
     /// Opens a condemned store. It is emptied if others have its data. Otherwise it waits, and
@@ -136,7 +139,7 @@ impl World {
             };
             return self.after(STARTS_ANEW_MS, Event::Undo(undo));
         }
-        let mut others = (0..NODES).filter(|&other| other != at);
+        let mut others = (0..self.nodes.len()).filter(|&other| other != at);
         if self.nodes[at].sync_fails && others.any(|other| self.is_condemned(other)) {
             self.fired(Kind::CondemnedInARow);
         }
@@ -157,6 +160,7 @@ impl World {
         let node = &mut self.nodes[at];
         node.driver = None;
         let incarnation = node.incarnation;
+        self.tasks.retain(|_, task| task.place != at);
         self.note(at, "stop", incarnation, 0);
     }
 }

@@ -13,6 +13,7 @@ use crate::world::{START_MS, World};
 /// After the last fault, the cluster must recover within this time.
 const CALM_MS: u64 = 90_000;
 
+const SCRUBS_MAX: usize = 20;
 /// How often stores compact and check themselves.
 const UPKEEP_MS: u64 = 700;
 
@@ -53,6 +54,9 @@ impl World {
         self.after(25, Event::Ticks);
         self.after(UPKEEP_MS, Event::Upkeep);
         self.after(25, Event::GroupTick);
+        if self.schedule.character.tiering {
+            self.begin_tiering();
+        }
     }
 
     /// Handles the next event. Returns `false` if there is none up to `until`, or if an invariant
@@ -142,6 +146,7 @@ impl World {
                 self.in_driver(node, |driver, seams| driver.forget(seams, chain));
             }
             ProcessEvent::Fetch(waiting) => self.fetch(node, *waiting),
+            ProcessEvent::KeepShards => self.keep_shards(node),
             ProcessEvent::Beat => self.beat(node),
             ProcessEvent::UrgentBeat => self.send_beat(node),
             ProcessEvent::BeatAnswered(beat, answer) => self.beat_answered(node, beat, *answer),
@@ -153,7 +158,7 @@ impl World {
     }
 
     fn tick_members(&mut self) {
-        for node in 0..NODES {
+        for node in 0..self.nodes.len() {
             if self.nodes[node].paused_until_ms <= self.now {
                 self.in_driver(node, |driver, seams| driver.tick(seams));
             }
@@ -195,6 +200,8 @@ impl World {
                 self.clients[client].queue.push_back(op);
                 self.client(client);
             }
+            What::File { file, deed } => self.begin_deed(file, deed),
+            What::Drain { node, ms } => self.drain(node, ms),
             What::Name { namer } => {
                 self.namers[namer].wanted += 1;
                 self.namer(namer, u64::MAX);
@@ -214,7 +221,7 @@ impl World {
             if !chain.members.iter().all(|member| member.state == MemberState::Serving) {
                 return Some(format!("a chain is not whole: {chain:?}"));
             }
-            for node in &self.nodes {
+            for node in self.nodes.iter().filter(|node| chain.state_of(node.id).is_some()) {
                 // A process that the group does not know yet has no chains.
                 if node
                     .chain(chain.id)
@@ -233,17 +240,12 @@ impl World {
         if let Some(namer) = self.namers.iter().find(|namer| !namer.is_idle()) {
             return Some(format!("a mount waits: {namer:?}"));
         }
-        None
+        self.unfinished_tiering()
     }
 
-    /// Runs the whole seed.
-    fn simulate(&mut self) {
-        // A standstill of all machines puts off the end of the faults.
-        let storm_ends = |world: &Self| START_MS + STORM_MS + 1_000 + world.stood_still_ms;
-        while self.now < storm_ends(self) && self.step(storm_ends(self)) {}
-        self.heal();
-        let begin = self.now;
-        let deadline = begin + CALM_MS;
+    /// Runs until all is well. Returns whether it is.
+    fn recover(&mut self) -> bool {
+        let deadline = self.now + CALM_MS;
         let mut what = None;
         while self.violation.is_none() && self.now < deadline {
             let until = self.now + 250;
@@ -256,10 +258,40 @@ impl World {
             }
         }
         if let Some(what) = what {
-            return self.fail(
+            self.fail(
                 "liveness",
                 format!("{} s after the last fault: {what}", CALM_MS / 1_000),
             );
+        }
+        self.violation.is_none()
+    }
+
+    /// A scrub counts if no shard has moved meanwhile.
+    fn scrub_and_judge(&mut self) {
+        let epochs = |world: &Self| Vec::from_iter(world.group.decided().shard_chains().map(|it| it.epoch));
+        for _ in 0..SCRUBS_MAX {
+            let before = epochs(self);
+            self.files.unscrubbed = (0..self.nodes.len()).collect();
+            if !self.recover() {
+                return;
+            } else if epochs(self) == before {
+                return self.judge_with_tiering();
+            }
+        }
+        self.fail("liveness", "shards keep moving");
+    }
+
+    /// Runs the whole seed.
+    fn simulate(&mut self) {
+        // A standstill of all machines puts off the end of the faults.
+        let storm_ends = |world: &Self| START_MS + STORM_MS + 1_000 + world.stood_still_ms;
+        while self.now < storm_ends(self) && self.step(storm_ends(self)) {}
+        self.heal();
+        if !self.recover() {
+            return;
+        }
+        if self.schedule.character.tiering {
+            return self.scrub_and_judge();
         }
         // Every chunk is read once more.
         self.final_reads();

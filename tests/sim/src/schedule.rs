@@ -8,6 +8,10 @@ use dfs_disk::sim::Operation;
 pub const STORM_MS: u64 = 9_000;
 
 pub const NODES: usize = 3;
+/// With tiering: the six of an erasure set, and a spare.
+pub const TIERING_NODES: usize = 7;
+/// The files of a seed with tiering.
+pub const FILES: usize = 4;
 pub const CLIENTS: usize = 4;
 /// Blocks of a chunk that are used.
 pub const BLOCKS: u32 = 3;
@@ -70,6 +74,17 @@ pub enum Kind {
     DescriptorsOut,
     MemoryOut,
     CondemnedInARow,
+    /// The rest occur only with tiering.
+    Drain,
+    MoverCrash,
+    Encoded,
+    Replicated,
+    SwapRefused,
+    ColdFileWritten,
+    DecodedRead,
+    ShardRebuilt,
+    ShardMended,
+    StrayShardRemoved,
 }
 
 impl Kind {
@@ -121,6 +136,16 @@ impl Kind {
         Self::DescriptorsOut,
         Self::MemoryOut,
         Self::CondemnedInARow,
+        Self::Drain,
+        Self::MoverCrash,
+        Self::Encoded,
+        Self::Replicated,
+        Self::SwapRefused,
+        Self::ColdFileWritten,
+        Self::DecodedRead,
+        Self::ShardRebuilt,
+        Self::ShardMended,
+        Self::StrayShardRemoved,
     ];
 }
 
@@ -308,8 +333,34 @@ impl Op {
     }
 }
 
+/// What is done to a file in a seed with tiering.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Deed {
+    /// The first one creates the file.
+    Write,
+    /// The reader waits so long between the file's attributes and its data.
+    Read {
+        after_ms: u64,
+    },
+    Encode,
+    /// To replicas of the second class, or else of any.
+    Replicate {
+        is_classed: bool,
+    },
+    Remove,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum What {
+    File {
+        file: usize,
+        deed: Deed,
+    },
+    /// The drain is cancelled after this time.
+    Drain {
+        node: usize,
+        ms: u64,
+    },
     Fault(Fault),
     Client {
         client: usize,
@@ -343,6 +394,14 @@ pub struct Character {
     pub apply_ms: u64,
     /// In a seed with media faults: the only node whose disk or process may fail or lack resources.
     pub victim: Option<usize>,
+    /// Files are moved and erasure-coded, in place of the work of clients and namers.
+    pub tiering: bool,
+}
+
+impl Character {
+    pub const fn nodes(&self) -> usize {
+        if self.tiering { TIERING_NODES } else { NODES }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -9,13 +9,13 @@ use crate::schedule::{BLOCKS, CHUNKS, CLIENTS, Fault, Kind, NODES, Op, Step, Wha
 
 /// Draws a last write, which may not reach the node that fails last, and then the failures. Returns
 /// the time of the first failure.
-pub(crate) fn cascade(random: &mut Random, chunk: u64, at_ms: u64, steps: &mut Vec<Step>) -> u64 {
-    let first = random.below(NODES as u64) as usize;
-    let last = (first + NODES - 1) % NODES;
+pub(crate) fn cascade(random: &mut Random, (chunk, nodes): (u64, usize), at_ms: u64, steps: &mut Vec<Step>) -> u64 {
+    let first = random.below(nodes as u64) as usize;
+    let last = (first + nodes - 1) % nodes;
     if random.chance(40) {
         let (kind, ms) = (Kind::PartialPartition, random.between(150, 600));
-        for turn in 0..NODES - 1 {
-            let b = (first + turn) % NODES;
+        for turn in 0..nodes - 1 {
+            let b = (first + turn) % nodes;
             let what = What::Fault(Fault::Cut { kind, a: last, b, ms });
             steps.push(Step { at_ms, what });
         }
@@ -25,7 +25,7 @@ pub(crate) fn cascade(random: &mut Random, chunk: u64, at_ms: u64, steps: &mut V
     let begins_ms = written_ms + random.between(5, 150);
     let fault = Fault::Cascade {
         first,
-        count: random.between(2, NODES as u64) as usize,
+        count: random.between(2, nodes as u64) as usize,
         apart_ms: if random.chance(50) {
             random.below(30)
         } else {
@@ -100,7 +100,7 @@ pub(crate) fn draw(random: &mut Random, steps: &mut Vec<Step>) {
         }
         // Sometimes long enough for the chain to rest.
         at += random.below(2_200);
-        at = cascade(random, chunk, at, steps) + random.between(100, 2_500);
+        at = cascade(random, (chunk, NODES), at, steps) + random.between(100, 2_500);
         let read = Op::Read {
             chunk,
             pick: random.next(),

@@ -5,12 +5,16 @@
 //! the metadata group, `clients`, `answers` and `names` for mounts, `faults`, and the checks in
 //! `invariants`. `run` calls them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::pin::Pin;
+use std::rc::Rc;
 
 use dfs_common::{ChunkId, CutEpoch};
 
 use crate::client::Client;
 use crate::event::{Event, ProcessEvent};
+use crate::files::Files;
 use crate::group::Group;
 use crate::messages::Call;
 use crate::namer::Namer;
@@ -18,13 +22,22 @@ use crate::network::SimNetwork;
 use crate::node::Node;
 use crate::outcome::Violation;
 use crate::random::Random;
-use crate::schedule::{CHUNKS, CLIENTS, DOOMED, Kind, NAMERS, NODES, Schedule};
+use crate::schedule::{CHUNKS, CLIENTS, DOOMED, Kind, NAMERS, Schedule};
 use crate::snapshots::Snapshots;
 use crate::trace::{Log, Trace};
 use crate::watch::Watch;
 
 /// The time at which a run starts.
 pub(crate) const START_MS: u64 = 1_000;
+
+pub(crate) type Job = Box<dyn FnOnce(&mut World)>;
+
+/// See `tasks`.
+pub(crate) struct Task {
+    pub(crate) place: usize,
+    pub(crate) work: Pin<Box<dyn Future<Output = ()>>>,
+    pub(crate) jobs: Rc<RefCell<VecDeque<Job>>>,
+}
 
 pub(crate) struct World {
     pub(crate) schedule: Schedule,
@@ -40,6 +53,10 @@ pub(crate) struct World {
     pub(crate) namers: Vec<Namer>,
     pub(crate) network: SimNetwork,
     pub(crate) calls: BTreeMap<u64, Call>,
+    pub(crate) tasks: BTreeMap<u64, Task>,
+    /// The decided commands of tasks, by their calls.
+    pub(crate) outcomes: BTreeMap<u64, dfs_namespace::command::Outcome>,
+    pub(crate) files: Files,
     next_id: u64,
     pub(crate) calm: bool,
     pub(crate) fired: BTreeMap<Kind, u64>,
@@ -69,12 +86,15 @@ impl World {
             tick: 0,
             order: 0,
             events: BTreeMap::new(),
-            nodes: (0..NODES).map(Node::new).collect(),
-            group: Group::new(START_MS),
+            nodes: (0..schedule.character.nodes()).map(Node::new).collect(),
+            group: Group::new(START_MS, schedule.character),
             clients: (0..CLIENTS).map(|at| Client::new(at as u64 + 1)).collect(),
             namers: (0..NAMERS).map(Namer::new).collect(),
             network: SimNetwork::default(),
             calls: BTreeMap::new(),
+            tasks: BTreeMap::new(),
+            outcomes: BTreeMap::new(),
+            files: Files::default(),
             next_id: 1,
             calm: false,
             fired: BTreeMap::new(),

@@ -10,13 +10,18 @@ const SEEDS: u64 = 10_000;
 
 #[test]
 fn every_planted_bug_is_found() {
-    for &bug in Bug::EVERY {
+    for &bug in Bug::EVERY.iter().chain(Bug::TIERING) {
         let name = format!("{bug:?} ");
         let known = include_str!("../planted.txt")
             .lines()
             .find_map(|line| line.strip_prefix(&name)?.parse().ok());
         plant(Some(bug));
-        let mut seeds = known.into_iter().chain(1..=SEEDS);
+        let first = if Bug::TIERING.contains(&bug) {
+            Schedule::FIRST_WITH_TIERING
+        } else {
+            1
+        };
+        let mut seeds = known.into_iter().chain(first..first + SEEDS);
         let found = seeds.find(|&seed| run(&Schedule::draw(seed), Log::Off).violation.is_some());
         assert!(found.is_some(), "no seed finds that {}", bug.name());
         plant(None);

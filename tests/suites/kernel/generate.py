@@ -6,6 +6,8 @@ from calls import MAPPED_BYTES, PAGE, PROCESSES_PER_MOUNT, Call, Program, mount_
 
 NAMES = ["f", "g", "h"]
 SLOTS = 3
+# Shorter files are not erasure-coded.
+CODED_BYTES = 17 * PAGE
 
 LOOKS = ["read", "sendfile", "splice", "load", "seek_end", "seek_data", "fstat", "stat", "list", "list_some"]
 # Changes that take effect at one instant, and may therefore run beside each other.
@@ -17,11 +19,12 @@ KINDS = LOOKS + ATOMIC + OTHERS + HABITS
 
 
 class Generator:
-    def __init__(self, seed, mounts, kinds):
+    def __init__(self, seed, mounts, kinds, has_tiers=False):
         self.random = random.Random(seed)
         self.processes = PROCESSES_PER_MOUNT * self.random.randint(2, mounts)
         self.kinds = kinds or [kind for kind in KINDS if self.random.random() < 0.6]
         self.rounds = []
+        self.has_tiers = has_tiers
 
     def offset(self):
         """Often near the border of a page."""
@@ -59,7 +62,7 @@ class Generator:
             **dict.fromkeys(["stat", "unlink"], {"name": name}),
             **dict.fromkeys(["rename", "link"], {"name": name, "to": to}),
             "chmod": {"name": name, "mode": mode},
-            **dict.fromkeys(["list", "list_some", "kill", "sleep", "wake"], {}),
+            **dict.fromkeys(["list", "list_some", "kill", "sleep", "wake", "move"], {}),
         }.get(kind, {"slot": slot})
         return Call(draw.randrange(self.processes) if process is None else process, kind, {**arguments, **fixed})
 
@@ -141,6 +144,30 @@ class Generator:
         replace = self.call("rename", rivals[1], name=NAMES[2], to=NAMES[1])
         self.race([self.call("unlink", process, name=NAMES[1]), replace])
 
+    def move(self) -> None:
+        """Only readers keep the files open while they move, and then the writers return."""
+        draw, name = self.random, NAMES[0]
+        options = draw.choice([["--erasure-coding"], ["--erasure-coding"], ["--to", "ssd"], ["--to", "hdd"]])
+        for process in range(self.processes):
+            for slot in range(SLOTS):
+                self.add("close", process, slot=slot)
+        self.open_everywhere(0, 0, name)
+        if options == ["--erasure-coding"]:
+            self.add("write", 0, slot=0, at=draw.choice([0, self.offset()]), count=CODED_BYTES)
+        self.add("close", 0, slot=0)
+        readers = [process for process in range(self.processes) if draw.random() < 0.5]
+        for process in readers:
+            self.add("open", process, slot=0, name=name, access="r", how="")
+            self.add("mmap", process, slot=0)
+        self.add("move", 0, options=options)
+        for process in range(self.processes):
+            self.add(draw.choice(LOOKS), process)
+            if process not in readers or draw.random() < 0.5:
+                self.open_everywhere(process, 0, name)
+        # Appends need a short file.
+        if draw.random() < 0.5:
+            self.add("truncate", draw.randrange(self.processes), slot=0)
+
     def step(self):
         draw = self.random
         kind = draw.choice(self.kinds)
@@ -166,7 +193,10 @@ class Generator:
             if slot == 0:
                 self.add("write", 0, slot=0, at=0, count=self.offset() + 1)
         sleeps_at = self.random.randrange(steps) if with_sleep else None
+        moves_at = [steps // 6, steps // 2] if self.has_tiers else []
         for step in range(steps):
+            if step in moves_at:
+                self.move()
             if sleeps_at is not None and step in (sleeps_at, sleeps_at + 8):
                 self.add("sleep" if step == sleeps_at else "wake")
             self.step()

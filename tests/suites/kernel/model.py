@@ -273,6 +273,10 @@ class State:
         need(self.asleep is not None)
         self.asleep = None
 
+    def move(self, process, options):
+        """The files move to another tier, unless they are open for writing. Nothing else changes."""
+        need(self.asleep is None)
+
     def apply(self, call):
         need(mount_of(call.process) != self.asleep or call.name == "wake")
         result = getattr(self, call.name)(call.process, **call.arguments)

@@ -60,6 +60,8 @@ class Runner:
         self.name, self.stopped = None, None
         # The command that replaces a mount's program in the middle of each run, if any.
         self.replacement, self.replaced = None, 0
+        # The program that moves files between tiers, if any.
+        self.mover, self.moved = None, 0
 
     def enter(self, process):
         return self.workers[process].ask(
@@ -80,12 +82,21 @@ class Runner:
         os.kill(self.stopped, signal.SIGSTOP)
         return errors.pop() if errors else "ok"
 
+    def move(self, options: list[str]) -> str:
+        command = [self.mover, "tier", "move", os.path.join(self.directories[0], self.name), *options, "-o", "json"]
+        # Its exit code says that a file has stayed behind, which a writer or a dead server may cause.
+        said = subprocess.run(command, stdout=subprocess.PIPE, check=False).stdout
+        self.moved += json.loads(said)["moved_files"] if said else 0
+        return "ok"
+
     def perform(self, calls):
         process, name = calls[0].process, calls[0].name
         if name == "kill":
             self.workers[process].kill()
             self.workers[process] = Worker(process)
             return {process: self.enter(process)}
+        if name == "move":
+            return {process: self.move(**calls[0].arguments)}
         if name in ("sleep", "wake"):
             return {process: self.sleep(mount_of(process)) if name == "sleep" else self.wake()}
         for call in calls:
@@ -171,15 +182,17 @@ def main():
     parser.add_argument("--kinds", type=lambda text: text.split(","), help=f"only these: {','.join(KINDS)}")
     parser.add_argument("--daemons", type=int, nargs="+", help="the mounts' processes, which some programs stop")
     parser.add_argument("--dfs", help="with this program, some runs replace that of a mount")
+    parser.add_argument("--tiers", action="store_true", help="with --dfs: move files to ssd, to hdd and to shards")
     parser.add_argument("--shrink-seconds", type=float, default=40)
     options = parser.parse_args()
     if len(options.directories) not in (2, 3) or not set(options.kinds or []) <= set(KINDS):
         parser.error("give two or three directories, and known kinds of calls")
     runner = Runner(options.directories, options.daemons)
+    runner.mover = options.dfs
     until, seed = time.monotonic() + options.seconds, options.seed
     try:
         while time.monotonic() < until:
-            generator = Generator(seed, len(options.directories), options.kinds)
+            generator = Generator(seed, len(options.directories), options.kinds, options.tiers)
             program = generator.program(options.steps, bool(options.daemons) and seed % 8 == 0)
             replaced = mount_point(os.path.abspath(options.directories[seed // 4 % len(options.directories)]))
             runner.replacement = options.dfs and seed % 4 == 1 and [options.dfs, "upgrade", "mount", replaced]
@@ -196,6 +209,9 @@ def main():
     print(f"seeds {options.seed} to {seed - 1} pass: {runner.calls} calls, {runner.excused} with an old length")
     print(f"{runner.replaced} programs of mounts were replaced")
     assert runner.replaced or not options.dfs
+    if options.tiers:
+        print(f"{runner.moved} files were moved between tiers")
+        assert runner.moved
 
 
 main()

@@ -51,6 +51,35 @@ fn random_programs_get_only_results_that_posix_allows() {
     assert!(with_tokens(&mut cluster, 1_001, 15).status().unwrap().success());
 }
 
+/// Files move between tiers in the middle of each program. A rule tries that for open files too.
+#[test]
+#[ignore = "long: cargo xtask long kernel"]
+fn random_programs_pass_while_files_move_between_tiers() {
+    let seconds = std::env::var("KERNEL_SECONDS").map_or(3_600, |text| text.parse().unwrap()) / 6;
+    let mut cluster = DevCluster::up_with(&["--storage", "7"]);
+    script(&cluster, "kernel/tiers");
+    let mounts = [cluster.mount.clone(), cluster.mount_again(), cluster.mount_again()];
+    cluster.open_to_all();
+    let mut mover = Command::new(dfs_binary());
+    let mut mover = mover
+        .args(["tier", "run"])
+        .env("DFS_CLUSTER", cluster.config())
+        .spawn()
+        .unwrap();
+    let passes = ["plain", "volume"].map(|directory| {
+        let mut command = programs(&cluster, &mounts, directory, 3_000_001, seconds / 2);
+        command
+            .arg("--tiers")
+            .env("DFS_CLUSTER", cluster.config())
+            .status()
+            .unwrap()
+            .success()
+    });
+    mover.kill().unwrap();
+    mover.wait().unwrap();
+    assert_eq!(passes, [true; 2]);
+}
+
 /// A third of the time each: with tokens, in a volume with quotas, and outside volumes.
 #[test]
 #[ignore = "long: cargo xtask long kernel"]

@@ -51,6 +51,7 @@ fn file_attributes() -> dfs_common::wire::namespace::FileAttributes {
         sparse: false,
         layers: dfs_common::clone::Layers::default(),
         placement: dfs_common::inline::Placement::Chains,
+        origin: None,
     }
 }
 

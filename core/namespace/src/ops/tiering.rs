@@ -36,7 +36,9 @@ pub(super) fn take_step<S: Rows + ?Sized>(
         return Err(Refusal::NotRegular(inode).into());
     };
     let (first, end) = keys::conflicts(inode);
-    if row.change != change || row.is_growing() || cut.is_cutting() {
+    if row.is_growing() {
+        return refused("it is open for writing");
+    } else if row.change != change || cut.is_cutting() {
         return refused("it has changed");
     } else if backing.placement.is_in_metadata() || row.nlink == 0 || key.bytes.is_empty() {
         return refused("it is inline, removed or shredded");

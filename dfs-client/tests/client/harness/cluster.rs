@@ -255,7 +255,7 @@ impl Cluster {
             && table
                 .chains
                 .values()
-                .all(|chain| chain.settled && chain.serving().count() >= 3)
+                .all(|chain| chain.settled && chain.serving().count() >= chain.id.copies())
     }
 
     /// Does the nodes' background work: resyncs finish, and chains settle and come to rest.
@@ -298,7 +298,8 @@ impl Cluster {
                     events.push(event);
                 }
                 let quiet = inner.awake.get(&chain.id).is_some_and(|&last| now >= last + REST_AFTER);
-                let well = chain.serving().count() >= 2 && !chain.serving().any(|node| inner.down.contains_key(&node));
+                let well = chain.serving().count() >= chain.id.min_in_sync(Level::Quorum)
+                    && !chain.serving().any(|node| inner.down.contains_key(&node));
                 if quiet && chain.settled && well && !chain.rest.is_resting() {
                     inner.awake.remove(&chain.id);
                     let data = inner.chains.entry(chain.id).or_default();
@@ -421,6 +422,7 @@ impl Cluster {
             }
             // These nodes keep no old blocks.
             StorageRequest::Snapshots(_) => (StorageResponse::Synced, Bytes::new()),
+            StorageRequest::Recheck { .. } => (StorageResponse::Rechecking, Bytes::new()),
             other => panic!("no mount asks for {other:?}"),
         };
         Ok((response, payload))
@@ -456,7 +458,7 @@ impl Cluster {
         }
         match level {
             Some(_) if info.head() != Some(node) => return refused(ErrorCode::NotInChain, "not the head"),
-            Some(level) if info.serving().count() < level.min_in_sync() => {
+            Some(level) if info.serving().count() < chain.min_in_sync(level) => {
                 return refused(ErrorCode::TooFewReplicas, "too few in sync");
             }
             _ => {}

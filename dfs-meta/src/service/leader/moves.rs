@@ -29,6 +29,7 @@ const CHAINS_A_MS: u64 = 32;
 pub struct Moves {
     next: Moment,
     calm_ms: u64,
+    spare_after_ms: u64,
     /// Since when all nodes are there, no move is planned, and no data is copied.
     calm: Option<Moment>,
     /// Since when this leader has missed a node.
@@ -42,6 +43,7 @@ impl Moves {
         Self {
             next: now,
             calm_ms: CALM_MS,
+            spare_after_ms: SPARE_AFTER_MS,
             calm: None,
             away: BTreeMap::new(),
             retire: BTreeMap::new(),
@@ -53,6 +55,13 @@ impl Moves {
     #[must_use]
     pub const fn after_calm_of(mut self, ms: u64) -> Self {
         self.calm_ms = ms;
+        self
+    }
+
+    /// Sets how long a node may be away before others take its place.
+    #[must_use]
+    pub const fn sparing_after(mut self, ms: u64) -> Self {
+        self.spare_after_ms = ms;
         self
     }
 
@@ -82,7 +91,7 @@ impl Moves {
         let missed = self
             .away
             .iter()
-            .filter(|&(_, &since)| now.since(since) >= SPARE_AFTER_MS);
+            .filter(|&(_, &since)| now.since(since) >= self.spare_after_ms);
         let missed = missed.map(|(&node, _)| node).collect();
         self.retire.clear();
         let mut events = Vec::new();

@@ -49,8 +49,9 @@ const fn kind(update: &Update) -> usize {
         Update::Finalize(_) => 25,
         Update::Removal(..) => 26,
         Update::ImportUsers(_) => 27,
+        Update::Tier(_) => 28,
         // It freezes the state for good, so it has a test of its own.
-        Update::Convert => 28,
+        Update::Convert => 29,
     }
 }
 
@@ -223,6 +224,10 @@ impl Sent<'_> {
         self.done(Update::SetRate(Limited::Everybody, Some(Rate::Unlimited)))
             .await;
         self.done(Update::SetRate(Limited::Everybody, None)).await;
+        for rate_bytes in [1 << 20, 0] {
+            self.done(Update::Tier(dfs_common::wire::tiering::TierChange::SetRate(rate_bytes)))
+                .await;
+        }
         let carol = dfs_common::wire::import::ImportedUser::named("carol".parse().unwrap());
         let imported = self.send(ADMIN, Update::ImportUsers(vec![carol])).await;
         assert!(
@@ -351,7 +356,7 @@ async fn copies_of_every_update_change_nothing_more() {
         sent.send(CLIENT, open()).await;
         sent.gateways().await;
         sent.send(ADMIN, Update::Removal(inode, RemovalAction::Start)).await;
-        assert_eq!(sent.kinds, (0..28).collect());
+        assert_eq!(sent.kinds, (0..29).collect());
 
         Box::pin(sent.repeat_all()).await;
     };

@@ -9,13 +9,19 @@ use dfs_common::{ChainId, ChunkId, Epoch, ErrorCode, Result};
 use dfs_metrics::Count;
 use dfs_shard::Finding;
 
-use super::siblings::{SetError, Siblings, ask, change_own, head_of};
+use super::siblings::{Siblings, ask, change_own, head_of};
 use crate::driver::{coded_id, shard_id, whole_run};
 use crate::service::blocking::blocking;
 use crate::service::node::Node;
 
 /// Shards that readers and siblings have reported, and that are being checked.
 const RECHECKS_MAX: usize = 16;
+
+#[derive(Debug, thiserror::Error)]
+#[error("its parity does not match, and several shards may be wrong")]
+struct Inconsistent;
+
+dfs_common::error_code!(Inconsistent => Corrupt);
 
 fn siblings(node: &Node, chain: ChainId, stored: ChunkId, count: Count) -> Result<(Siblings<'_>, usize)> {
     let ((set, shard), chunk) = (chain.shard().ok_or(ErrorCode::InvalidArgument)?, coded_id(stored));
@@ -107,7 +113,7 @@ async fn check(node: &Arc<Node>, chain: ChainId, stored: ChunkId) -> Result<()> 
     match dfs_shard::examine(&siblings).await {
         Finding::Sound => Ok(()),
         Finding::Unchecked => Err(ErrorCode::TooFewReplicas.into()),
-        Finding::Inconsistent => Err(SetError::Inconsistent.into()),
+        Finding::Inconsistent => Err(Inconsistent.into()),
         Finding::Wrong(shard, right) if shard == own => {
             let what = "it did not match the other five shards of its chunk";
             node.damage.note(Some(chain), stored, FoundBy::Scrub, what.to_owned());

@@ -19,21 +19,6 @@ use crate::service::node::Node;
 
 const DEADLINE: Duration = Duration::from_secs(10);
 
-#[derive(Debug, thiserror::Error)]
-pub(super) enum SetError {
-    #[error("only {0} other chains of its erasure set serve")]
-    FewServe(usize),
-    #[error("fewer than four other shards of its chunk exist")]
-    FewShards,
-    #[error("its parity does not match, and several shards may be wrong")]
-    Inconsistent,
-}
-
-dfs_common::error_code!(SetError {
-    FewServe => TooFewReplicas,
-    FewShards | Inconsistent => Corrupt,
-});
-
 pub(super) fn head_of(node: &Node, chain: ChainId) -> Option<StorageId> {
     node.routing().chain(chain)?.head()
 }

@@ -4,6 +4,7 @@
 mod i13_cuts;
 mod i13_once;
 mod i14_snapshots;
+mod i15_decodable;
 mod i1_durability;
 mod i2_linearizable;
 mod i3_no_foreign_bytes;
@@ -15,6 +16,12 @@ mod i7_no_word_after_a_fault;
 use crate::world::World;
 
 impl World {
+    pub(crate) fn judge_with_tiering(&mut self) {
+        self.judge_files();
+        self.judge_replicas();
+        self.judge_group();
+    }
+
     /// Runs the checks that are only possible at the end.
     pub(crate) fn judge(&mut self) {
         self.judge_once();

@@ -27,6 +27,7 @@ fn every_code_has_a_case() {
         include_str!("../../../suites/administration/codes/limits.sh"),
         include_str!("../../../suites/administration/codes/protection.sh"),
         include_str!("../../../suites/administration/gateway/bad-days.sh"),
+        include_str!("../../../suites/administration/tiering/rules.sh"),
         include_str!("../../../suites/machines/domains.sh"),
         include_str!("../../../suites/machines/far.sh"),
         include_str!("../../../suites/administration/byzantine/spare.sh"),

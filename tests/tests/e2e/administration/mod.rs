@@ -19,6 +19,7 @@ mod snapshots;
 mod snapshots_at_length;
 mod tables;
 mod text;
+mod tiering;
 mod transactions;
 
 use std::process::Command;

@@ -1,0 +1,22 @@
+#!/usr/bin/env bash
+# A mover carries out rules, and health says when it cannot.
+# shellcheck source-path=SCRIPTDIR/..
+. "$SCRIPTS/lib/prelude.sh"
+. "$SCRIPTS/lib/tiers.sh"
+. "$SCRIPTS/lib/codes.sh"
+
+mkdir -p "$M/records/kept"; dfs policy set "$M/records" --class ssd
+for name in new old older kept/older; do write "records/$name" 3000000; done
+touch -d '40 days ago' "$M/records/old"; touch -d '400 days ago' "$M/records/older" "$M/records/kept/older"
+dfs tier add "$M/records" --to hdd --after 30d; dfs tier add "$M/records" --to any --erasure-coding --after 365d
+dfs tier add "$M/records/kept" --to ssd --after 1d; dfs tier limit 1MiB; says /records/kept dfs tier list
+raised TIERING_STALLED
+
+began=$SECONDS; dfs tier run & cleared TIERING_STALLED
+soon is_in "$M/records/old" 'hdd replicas'; soon is_in "$M/records/older" 'any erasure-coded'; [ $((SECONDS - began)) -ge 4 ]
+is_in "$M/records/new" 'ssd replicas'; is_in "$M/records/kept/older" 'ssd replicas'
+soon says '2 of 4 files' dfs tier status
+
+rename() { stop "$1"; sed -i "s/^machine = .*/machine = \"$2\"/" "$D/nodes/$1/node.toml"; start "$1"; }
+rename storage-6 m5; rename storage-7 m5; raised CLASS_SHORT; says 'needs 6 machines' dfs health
+rename storage-7 m7; cleared CLASS_SHORT

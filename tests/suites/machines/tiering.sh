@@ -1,0 +1,145 @@
+#!/bin/bash
+# Erasure coding on seven machines: the space, the speeds, each pair of machines down, damaged
+# shards, a lost machine, and power cuts during moves: tiering.sh [MIB [POWER_CUTS [PARTS]]]
+#
+# Machines 1 to 3 have the metadata and the keys, 4 to 10 have a disk each, and 11 is a host.
+# shellcheck source-path=SCRIPTDIR disable=SC2016
+. "$(dirname "$0")/machines.sh"
+
+MIB=${1:-4096} CUTS=${2:-40} PARTS=${3:-speed,pairs,damage,loss,power}
+DISKS=(4 5 6 7 8 9 10) HOST=11 PATIENCE=600
+has() { [[ ,$PARTS, = *,$1,* ]]; }
+
+# Only a file system of its own forgets what was not synced.
+attach() {
+    [ -e "$T/$1/srv/image" ] || on "$1" "truncate -s $((MIB + 3000))M image; mkfs.ext4 -qF -m 0 image"
+    on "$1" 'mkdir -p drive; mount -o loop image drive; mkdir -p drive/{servers,data}
+        mount --bind drive/servers /var/lib/dfs; mount --bind drive/data disk1'
+}
+cut_power() {
+    local n
+    for n; do switch ip link set "v$n" down; done
+    for n; do on "$n" 'kill -STOP -1; python3 cold.py shut-down drive'; done
+    off "$@"
+    for n; do soon test -z "$(losetup --associated "$T/$n/srv/image")"; done
+}
+boot() { local n; up "$@"; for n; do attach "$n"; cp "$HERE/cold.py" "$T/$n/srv"; done; }
+restart() { local n; boot "$@"; for n; do on "$n" dfs machine start > /dev/null & done; wait_for_new_jobs; }
+wait_for_new_jobs() { local job; for job in $(jobs -pr); do [[ " ${LOAD:-} ${MOVER:-} " = *" $job "* ]] || wait "$job"; done; }
+is_whole() { holds 1 'all(.chains[].members[]; .state == "serving") and all(.storage[]; .state == "up")'; }
+used() { on 1 dfs class list -o json | jq '.[0].used_bytes'; }
+stored() { local n; for n in "${DISKS[@]}"; do on "$n" 'du -sB1 disk1 | cut -f 1'; done | jq -s add; }
+counted() { local n; for n in "${DISKS[@]}"; do on "$n" "python3 cold.py count $1"; done | jq -s add; }
+times_size() { jq -n "$1 / $MIB / 1048576 * 1000 | round / 1000"; }
+is_small() { [ "$($1)" -le $((MIB * 1048576 * 16 / 10)) ]; }
+speed() { echo $(($1 * 1000 / ($(now_ms) - began))); }
+# Prints MiB/s. A new mount has nothing cached.
+read_all() { on $HOST "umount mnt; dfs mount mnt; python3 cold.py check mnt/$1"; }
+
+boot 1 2 3 "${DISKS[@]}"
+up $HOST
+cp "$HERE/cold.py" "$T/$HOST/srv"
+token=$(on 1 dfs bootstrap --no-disk --count 10)
+for n in 2 3; do on $n dfs join "$token" --no-disk > /dev/null; done
+for n in "${DISKS[@]}"; do on "$n" dfs join "$token" --disk disk1 > /dev/null; done
+for n in "${DISKS[@]}"; do
+    on "$n" 'sed -i "/^name = /a metrics = \"127.0.0.1:9100\"" /var/lib/dfs/*/node.toml; dfs machine stop; dfs machine start' > /dev/null
+done
+soon on 1 dfs health
+on 1 'tar -cC /etc dfs/{cluster.toml,credentials,admin}' | on $HOST tar -xC /etc
+on $HOST "dfs mount mnt; python3 cold.py write mnt/cold $MIB"
+
+began=$(now_ms)
+on $HOST dfs tier move mnt/cold --erasure-coding
+echo "encoding: $(speed "$MIB") MiB/s"
+soon is_small used
+soon is_small stored
+echo "space: $(times_size "$(used)") times the size in use, and $(times_size "$(stored)") times on the disks"
+
+if has speed; then
+    on $HOST "python3 cold.py write mnt/warm $((MIB / 4)); python3 cold.py write mnt/twin $((MIB / 4))"
+    on $HOST dfs tier move mnt/twin --erasure-coding
+    sleep 20
+    for _ in 1 2 3 4 5 6 7; do echo "$(read_all twin) $(read_all warm)"; done > "$T/speeds"
+    jq -Rrs '[splits("\n") | select(. != "") | split(" ") | map(tonumber)] | map(. + [.[0] / .[1]]) | sort_by(.[2])
+        | "healthy read, cold and replicated MiB/s: \(map(.[:2])); the median ratio is \(.[3][2] * 100 | round / 100)"' "$T/speeds"
+    on $HOST rm -r mnt/warm mnt/twin
+    soon is_small used
+fi
+
+if has pairs; then
+    for first in "${DISKS[@]::6}"; do
+        off "$first"
+        echo "without m$first: $(read_all cold) MiB/s"
+        for second in $(seq $((first + 1)) 10); do
+            off "$second"
+            speed=$(read_all cold)
+            echo "without m$first and m$second: $speed MiB/s"
+            restart "$second"
+        done
+        restart "$first"
+        soon is_whole
+    done
+fi
+
+if has damage; then
+    for n in 4 7; do on $n 'dfs machine stop > /dev/null; python3 cold.py rot disk1; dfs machine start > /dev/null'; done
+    soon is_whole
+    speed=$(read_all cold)
+    echo "with damaged shards on two machines: $speed MiB/s"
+    on 1 dfs scrub start
+    is_scrubbed() { on 1 dfs scrub status -o json | jq -e 'all(.rounds > 0 and .open == 0 and .lost == 0) and any(.mended > 0)'; }
+    soon is_scrubbed
+    on $HOST 'dfs scrub status; dfs verify mnt/cold'
+fi
+
+if has loss; then
+    load $HOST
+    lost=$(on 1 dfs status -o json | jq '.storage[] | select(.machine == "m10").used_bytes / 1048576 | floor')
+    DISKS=("${DISKS[@]::6}")
+    before=$(counted dfs_shard_repair_read_bytes) written=$(counted dfs_shard_rebuilt_bytes)
+    cut_power 10
+    began=$(now_ms)
+    soon on 1 dfs machine remove m10 --wait
+    soon is_whole
+    echo "repair under load: $(speed "$lost") MiB/s for $lost MiB"
+    echo "it read $(($(counted dfs_shard_repair_read_bytes) - before >> 20)) MiB from other machines," \
+        "and wrote $(($(counted dfs_shard_rebuilt_bytes) - written >> 20)) MiB"
+    unload $HOST
+    LOAD=
+    off 4 5
+    speed=$(read_all cold)
+    echo "rebuilt, and without two more machines: $speed MiB/s"
+    restart 4 5
+    soon is_whole
+fi
+
+if has power; then
+    on $HOST 'python3 cold.py write mnt/moving 128'
+    RANDOM=1
+    for cut in $(seq "$CUTS"); do
+        schemes=(--erasure-coding --replicas)
+        start=$(used)
+        on $HOST "dfs tier move mnt/moving ${schemes[cut % 3 / 2]} --limit 40MiB" > /dev/null 2>&1 &
+        MOVER=$!
+        # A cut counts only if it hits a move: one that has begun to copy, or has got further.
+        until [ "$(used)" -gt $((start + (1 + RANDOM % 60) * 1048576)) ] || ! kill -0 $MOVER 2> /dev/null; do sleep .1; done
+        case $((cut % 4)) in
+            0) victims=(1 2 3 "${DISKS[@]}") ;;
+            1) victims=("${DISKS[@]}") ;;
+            *) mapfile -t victims < <(shuf -n $((cut % 4)) -e 1 2 3 "${DISKS[@]}") ;;
+        esac
+        kill -0 $MOVER
+        cut_power "${victims[@]}"
+        restart "${victims[@]}"
+        wait $MOVER || true
+        soon is_whole
+        speed=$(read_all moving)
+        echo "power cut $cut of ${victims[*]}: all files are right"
+        # The next move must have work to do.
+        soon on $HOST "dfs tier move mnt/moving ${schemes[1 - (cut + 1) % 3 / 2]}"
+    done
+    on $HOST 'dfs verify mnt/moving; rm -r mnt/moving mnt/file-* 2> /dev/null || true'
+    soon is_small used
+    speed=$(read_all cold)
+fi

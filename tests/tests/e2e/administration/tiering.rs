@@ -1,0 +1,26 @@
+//! Classes, tiering and erasure coding on real processes. `machines` has them on seven machines.
+
+use dfs_tests::DevCluster;
+
+use super::{long_script, script};
+
+fn seven_nodes() -> DevCluster {
+    DevCluster::up_with(&["--storage", "7"])
+}
+
+#[test]
+fn files_move_between_classes_and_to_shards_unnoticed() {
+    script(&seven_nodes(), "tiering/files");
+}
+
+#[test]
+#[ignore = "long: cargo xtask long tiering"]
+fn cold_files_work_with_the_other_features() {
+    long_script(&seven_nodes(), "tiering/features");
+}
+
+#[test]
+#[ignore = "long: cargo xtask long tiering"]
+fn a_mover_carries_out_the_rules() {
+    long_script(&seven_nodes(), "tiering/rules");
+}
