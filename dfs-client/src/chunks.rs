@@ -113,11 +113,7 @@ impl StoredData {
             inode,
             data: layer.base.data,
             layout: layer.layout,
-            snapshot: if layer.base.is_cold() {
-                None
-            } else {
-                Some(layer.base.snapshot.slot())
-            },
+            snapshot: layer.base.slot(),
         }
     }
 }

@@ -146,7 +146,9 @@ impl Contents {
             let file = &files[at];
             let read = async move {
                 let bytes = self.read(&file.attributes, 0).await?;
-                let old = if scope.changes.is_none() {
+                // A move to another tier writes the same bytes again.
+                let has_moved = file.attributes.file.as_ref().is_some_and(|it| it.origin.is_some());
+                let old = if scope.changes.is_none() || has_moved {
                     self.old_pieces(file).await?
                 } else {
                     None

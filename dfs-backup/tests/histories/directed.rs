@@ -11,7 +11,7 @@ use crate::steps::{Change, Step};
 /// A history ignores refused changes, so it would not notice if it had no inline files.
 #[tokio::test(start_paused = true)]
 async fn a_put_is_inline_until_it_is_changed() {
-    let servers = Servers::start(1, false);
+    let servers = Servers::start(1, 3);
     let mount = Box::pin(servers.connect()).await;
     for (change, placement) in [
         (Change::Put(0, 'a'), Placement::Inline),

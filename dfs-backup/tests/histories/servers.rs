@@ -107,7 +107,8 @@ impl Process {
 }
 
 impl Servers {
-    pub fn start(number: u8, has_tiers: bool) -> Arc<Self> {
+    /// With more than three storage nodes, those are of class ssd, and the others of hdd.
+    pub fn start(number: u8, nodes: u16) -> Arc<Self> {
         let id = ClusterId([number; 16]);
         let servers = Arc::new_cyclic(|servers| Self {
             id,
@@ -123,9 +124,9 @@ impl Servers {
         let submit = |kind| servers.service.submit(kind).unwrap();
         submit(CommandKind::BeginWith(dfs_common::wire::PROTOCOL_VERSION));
         submit(CommandKind::Cluster((1..=3).map(up).collect()));
-        if has_tiers {
-            submit(CommandKind::Cluster((4..=6).map(up).collect()));
-            for node in 1..=6 {
+        if nodes > 3 {
+            submit(CommandKind::Cluster((4..=nodes).map(up).collect()));
+            for node in 1..=u32::from(nodes) {
                 let class = if node <= 3 { "ssd" } else { "hdd" }.parse().unwrap();
                 submit(CommandKind::Tier(TierChange::SetClass(StorageId(node), class)));
             }

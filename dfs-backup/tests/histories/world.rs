@@ -147,7 +147,7 @@ impl World {
             .iter()
             .any(|it| matches!(it, Step::Move(..) | Step::MoveStandby(..)));
         let mut spares: Vec<_> = (1..=2 + spares.count() as u8)
-            .map(|it| Servers::start(it, has_tiers))
+            .map(|it| Servers::start(it, if has_tiers { 6 } else { 3 }))
             .collect();
         Self {
             objects: Arc::new(ThrottledStore::new(InMemory::new(), delays)),
@@ -281,7 +281,7 @@ impl World {
 
     async fn back_up_and_compare(&self) -> Outcome<(Manifest, Tree)> {
         let (wanted, manifest) = (self.primary.tree(&self.path).await, self.back_up(None).await?.unwrap());
-        let fresh = Site::new(Servers::start(0, false)).await;
+        let fresh = Site::new(Servers::start(0, 3)).await;
         self.restore(&fresh, &manifest, None).await?;
         self.compare("a restore", &wanted, &fresh).await?;
         fresh.mount.cluster.close().await;

@@ -72,7 +72,7 @@ async fn compare(client: &Client, handle: FileHandleId, file: &File) -> Verdict 
     let (length, wanted) = (found.len(), file.content.len());
     if found != file.content {
         let at = found.iter().zip(&file.content).position(|(a, b)| a != b);
-        return Err(format!("{} has {length} of {wanted} bytes, and differs at {at:?}", file.name).into());
+        return Err(format!("{} has {length} of {wanted} bytes, and differs at {at:?}", file.inode).into());
     }
     Ok(())
 }
@@ -162,16 +162,13 @@ impl World {
         let range = at as usize..(at + size) as usize;
         match dice.below(5) {
             0 => {
-                self.cluster.log(|| format!("{} is cut to {at}", file.name));
-                let set = SetAttributes {
-                    length_bytes: Some(at),
-                    ..SetAttributes::default()
-                };
-                Box::pin(client.set_attributes(ROOT, file.inode, set)).await?;
+                self.cluster.log(|| format!("{} is cut to {at}", file.inode));
+                Box::pin(client.set_attributes(ROOT, file.inode, SetAttributes::default(), Some(at), Some(handle)))
+                    .await?;
                 file.content.resize(at as usize, 0);
             }
             1 => {
-                self.cluster.log(|| format!("{} gets a hole at {range:?}", file.name));
+                self.cluster.log(|| format!("{} gets a hole at {range:?}", file.inode));
                 Box::pin(client.punch(ROOT, handle, (at, size))).await?;
                 file.content
                     .iter_mut()
@@ -180,7 +177,7 @@ impl World {
                     .for_each(|byte| *byte = 0);
             }
             _ => {
-                self.cluster.log(|| format!("{} is written at {range:?}", file.name));
+                self.cluster.log(|| format!("{} is written at {range:?}", file.inode));
                 let bytes = bytes_of(dice, range.len());
                 file.content.resize(file.content.len().max(range.end), 0);
                 file.content[range].copy_from_slice(&bytes);
@@ -207,9 +204,9 @@ impl World {
                 ..OpenMode::default()
             },
         );
-        let (found, handle) = Box::pin(mounts[at].open(file.inode, mode)).await?;
+        let (found, handle, _) = Box::pin(mounts[at].open(file.inode, mode)).await?;
         if [found.mtime, found.ctime] != file.times {
-            return Err(format!("the times of {} have changed", file.name).into());
+            return Err(format!("the times of {} have changed", file.inode).into());
         }
         if is_cold(&found) && self.cluster.inner().down.len() == 2 {
             self.note(Event::ReadWithTwoDown);
@@ -321,7 +318,7 @@ impl World {
         // These nodes do not sync a purge, and do not catch up on one that they have missed.
         let (inner, table) = (self.cluster.inner(), state.routing());
         let is_undisturbed = |chain| table.chain(chain).is_some_and(|it| it.revived.0 <= 1);
-        for (_, chain) in inner.chains.iter().filter(|(&id, _)| is_undisturbed(id)) {
+        for (_, chain) in inner.chains.iter().filter(|(id, _)| is_undisturbed(**id)) {
             if let Some(chunk) = chain
                 .chunks
                 .keys()

@@ -250,7 +250,7 @@ impl<S: Store> State<S> {
                 cut: CutEpoch::NONE,
                 table: layer.layout.table,
                 volume: own.volume,
-                snapshot: Some(layer.base.snapshot.slot()),
+                snapshot: layer.base.slot(),
             };
             Some(key?.grant(user, own.session, place, (true, false)))
         };

@@ -19,16 +19,20 @@ dfs backup create "$M" --to "$R"; tag=$(etag); count=$(counted); sent=$(packed)
 dfs tier move "$M" --erasure-coding; is_in "$V/large" 'any erasure-coded'; is_in "$M/records/object" 'any erasure-coded'
 is "$(etag)" "$tag"; boto <<< 'client("alice").download_file("records", "object", "fetched")'; cmp object fetched
 is "$(counted)" "$count"; same first "$V"; anew cmp "$L/first/large" v/.snapshots/before/large
-dfs backup create "$M" --to "$R"; [ $(($(packed) - sent)) -lt 100000 ]
+dfs backup create "$M" --to "$R"; [ $(($(packed) - sent)) -lt 20000 ]
 is "$(dfs backup create "$M" --to "$R" -o json | jq .read_bytes)" 0
 dfs backup restore "$R" restored --path v; same first restored/v
 
 dfs snapshot create "$V" --name cold; dfs clone "$V/large" "$V/twin"; alter "$V"; cp -a first second; cp -a first/large second/twin; alter second
+dd if="$V/large" of=second/large bs=1000 skip=4190 seek=4190 count=5 conv=notrunc status=none
 dfs keys rotate "$V" --wait
 dfs user credentials alice --to alice.id; mkdir alice; dfs mount --cluster alice.id/cluster.toml alice
 for name in large twin sparse; do anew cmp "$L/second/$name" "v/$name"; done
 anew cmp "$L/first/large" v/.snapshots/cold/large
-cp object alice/v/own; dfs tier move "$V/own" --erasure-coding; echo more | tee -a object >> alice/v/own; cmp object alice/v/own
+cp object alice/v/own; exec 3< alice/v/own 4< alice/v/own
+dfs tier move "$V/own" --erasure-coding; sleep 3; cmp -n 5000000 object - <&3
+dfs tier move "$V/own" --replicas; sleep 8; cmp object - <&4; exec 3<&- 4<&-
+dfs tier move "$V/own" --erasure-coding; echo more | tee -a object >> alice/v/own; cmp object alice/v/own
 DFS_CLUSTER=alice.id/cluster.toml fails 'may not' dfs tier move alice/v/own --replicas; dfs umount alice
 dfs snapshot restore "$V" --name cold; anew cmp "$L/first/large" v/large
 

@@ -14,7 +14,7 @@ look() { stat -c '%i %s %b %.9X %.9Y %.9Z' "$V/large"; }
 before=$(look); exec 3< "$V/large" 4>> "$V/written"
 fails 'open for writing' dfs tier move "$V" --to hdd; is_in "$V/large" 'hdd replicas'; is_in "$V/written" 'ssd replicas'
 exec 4>&-
-dfs tier move "$V" --to any --erasure-coding; is_in "$V/large" 'any erasure-coded'; is_in "$V/small" 'hdd replicas'
+dfs tier move "$V" --to any --erasure-coding; is_in "$V/large" 'any erasure-coded'; is_in "$V/small" 'any replicas'
 soon uses_below 29; cmp large - <&3; exec 3<&-; is "$(look)" "$before"
 
 read -r one two < <(dfs where "$V/large" -o json | jq -r '[.coded[0].shards[:2][].members[0].name] | join(" ")')
