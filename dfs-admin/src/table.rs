@@ -78,7 +78,7 @@ use crate::snapshot::changes::{HoldRequest, NewSnapshot, ScheduleRequest, Snapsh
 use crate::snapshot::listing::{ChangeView, DiffRequest, SnapshotFilter, SnapshotList};
 use crate::snapshot::located::NamedArgs;
 use crate::snapshot::restore::SnapshotRestoration;
-use crate::tiering::classes::{ClassAssignment, ClassView};
+use crate::tiering::classes::{ClassAssignment, ClassRelease, ClassView};
 use crate::tiering::moves::MoveRequest;
 use crate::tiering::rules::{RuleRemoval, RuleRequest, RuleView, TierLimit, TieringView};
 use crate::tiering::{self, PassView};
@@ -253,6 +253,8 @@ operations! {
         class_list(Empty) -> Vec<ClassView> = tiering::classes::list();
     "class assign": Change, Admins;
         class_assign(ClassAssignment) -> Receipt = tiering::classes::assign();
+    "class release": Change, Admins;
+        class_release(ClassRelease) -> Receipt = tiering::classes::release();
     "tier add": Change, Admins;
         tier_add(RuleRequest) -> Receipt = tiering::rules::add();
     "tier list": Read, Hosts, ["path", "after_seconds"];

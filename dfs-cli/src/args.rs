@@ -181,7 +181,7 @@ pub(crate) enum Verb {
     /// Removals of whole trees by the cluster: start, list, cancel
     #[command(subcommand)]
     Removal(volumes::RemovalVerb),
-    /// Storage classes of disks, such as ssd and hdd: list, assign
+    /// Storage classes of disks, such as ssd and hdd: list, assign, release
     #[command(subcommand)]
     Class(tiering::ClassVerb),
     /// Move files between classes, and erasure-code them: by rules, or at once

@@ -5,7 +5,7 @@ use std::time::Duration;
 use dfs_admin::tiering::rules::TieringView;
 use dfs_admin::tiering::{PassView, service};
 use dfs_admin::{Admin, Empty};
-use dfs_command::{Code, Failure, Outcome, on_signal, output};
+use dfs_command::{Code, Failure, Outcome, ShowArgs, on_signal, output};
 use dfs_common::time::readable_seconds;
 
 use crate::args::tiering::{ClassVerb, TierVerb};
@@ -16,6 +16,7 @@ pub(crate) fn class(verb: &ClassVerb) -> Outcome {
     let free = |bytes: Option<u64>| bytes.map_or_else(|| "too few disks".to_owned(), output::bytes);
     match verb {
         ClassVerb::Assign(it) => it.send(Admin::class_assign),
+        ClassVerb::Release(it) => it.send(Admin::class_release),
         ClassVerb::List(show) => calling::list(show, Admin::class_list, |all| {
             Columns::of(all)
                 .column("CLASS", |it| &it.class)
@@ -47,12 +48,8 @@ pub(crate) fn tier(verb: &TierVerb) -> Outcome {
                 .column("SCHEME", |it| &it.scheme)
                 .print();
         }),
-        TierVerb::Move(it) => verdict(&it.answer(Admin::tier_move, print_pass)?),
-        TierVerb::Apply(show) => {
-            let pass = calling::call(&show.cluster, Admin::tier_apply, &Empty {})?;
-            output::print(show.output, &pass, || print_pass(&pass))?;
-            verdict(&pass)
-        }
+        TierVerb::Move(it) => pass(&it.show, async |admin| admin.tier_move(&it.request).await),
+        TierVerb::Apply(show) => pass(show, async |admin| admin.tier_apply(&Empty {}).await),
         TierVerb::Run(it) => calling::with_admin(&it.cluster, async |admin| {
             let (stop, every) = (on_signal()?, Duration::from_secs(it.every.into()));
             stop.run_until_cancelled(service::run(admin, dfs_net::machine::host_name(), every))
@@ -61,6 +58,19 @@ pub(crate) fn tier(verb: &TierVerb) -> Outcome {
             Ok(Code::Ok)
         }),
     }
+}
+
+/// Ctrl-C ends its session. One that only falls silent would delay other moves.
+fn pass(show: &ShowArgs, work: impl AsyncFnOnce(&Admin) -> Outcome<PassView>) -> Outcome {
+    calling::with_admin(&show.cluster, async |admin| {
+        let stopped = || Failure::new("stopped; the files that were not moved yet stay where they were");
+        let pass = on_signal()?
+            .run_until_cancelled(work(admin))
+            .await
+            .ok_or_else(stopped)??;
+        output::print(show.output, &pass, || print_pass(&pass))?;
+        verdict(&pass)
+    })
 }
 
 fn verdict(pass: &PassView) -> Outcome {

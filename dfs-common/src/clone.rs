@@ -102,6 +102,14 @@ impl Layers {
         self.0.iter().map(|layer| layer.base)
     }
 
+    /// Whether a file of this length shows all of a cold base, and no other.
+    pub fn is_whole_cold(&self, length_bytes: u64) -> bool {
+        let is_whole = |it: &Layer| {
+            it.length_bytes == length_bytes && matches!(it.ranges.as_slice(), [all] if *all == (0..length_bytes))
+        };
+        self.0.len() == 1 && self.cold().is_some_and(is_whole)
+    }
+
     /// Only the last layer can be cold, since a file is encoded whole.
     pub fn cold(&self) -> Option<&Layer> {
         self.0.last().filter(|layer| layer.base.is_cold())

@@ -134,6 +134,21 @@ const ALL: &[Long] = &[
         run: |more| run::run(testing::inline_files().args(more)),
     },
     Long {
+        name: "moves",
+        takes: "50 min",
+        what: "50,000 seeds of the simulator with tiering; 600 of the real mover, and its planted bugs",
+        run: |more| {
+            run::run(&mut testing::moves())?;
+            sim(&with(&["--tiering", "--seeds", "50000"], more))
+        },
+    },
+    Long {
+        name: "tiering",
+        takes: "45 min",
+        what: "4 GiB of cold files on seven machines: space, speeds, each pair down, damage, a loss, 40 power cuts; rules; other features",
+        run: |more| ignored_tests(&with(&["tiering::"], more)),
+    },
+    Long {
         name: "posix",
         takes: "some hours",
         what: "fsx, stress-ng, CPython, git, SQLite, pgbench, 2 and 200 mounts, a million files; or tests by name",
@@ -178,7 +193,12 @@ const ALL: &[Long] = &[
         name: "health",
         takes: "25 min",
         what: "raises and clears every code of `dfs health` on real clusters",
-        run: |more| ignored_tests(&with(&["administration::", "--skip", "_at_length::"], more)),
+        run: |more| {
+            ignored_tests(&with(
+                &["administration::", "--skip", "_at_length::", "--skip", "::tiering::"],
+                more,
+            ))
+        },
     },
     Long {
         name: "snapshots",

@@ -66,7 +66,7 @@ fn outside_the_gate() -> Result<String> {
 /// Tests that read no real clock, so they may run on what other work leaves of the processors.
 const SIMULATIONS: &str = "package(dfs-sim) | package(dfs-bft) | package(dfs-chain) | package(dfs-file) \
     | package(dfs-lease) | package(dfs-namespace) | package(dfs-replica) | package(dfs-shuttle) \
-    | (binary(=client) & test(/^(inline|model|predictions|sharing)::/))";
+    | (binary(=client) & test(/^(inline|model|predictions|sharing|tiering)::/))";
 
 pub(crate) fn simulations() -> Command {
     let mut tests = nextest(Gate, Half::OfGate);
@@ -144,6 +144,16 @@ pub(crate) fn inline_files() -> Command {
         "--test client -- --include-ignored --nocapture --test-threads 1 inline::",
     );
     tests.env("INLINE_SEEDS", "600");
+    tests
+}
+
+/// The real mover in memory, with more seeds, and its planted bugs.
+pub(crate) fn moves() -> Command {
+    let mut tests = Gate.cargo(
+        "test",
+        "--test client -- --include-ignored --nocapture --test-threads 1 tiering::",
+    );
+    tests.env("TIERING_SEEDS", "600");
     tests
 }
 

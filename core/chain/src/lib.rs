@@ -50,7 +50,7 @@ pub use rotation::plan_rotation;
 pub use servers::{check_issue, check_place, move_meta};
 pub use shards::{narrow_chains, needs_shard};
 pub use table::table_markdown;
-pub use tiers::{Shortage, class_node, plan_tables, shortage, view_of};
+pub use tiers::{Shortage, class_node, plan_tables, release_class, shortage, view_of};
 pub use way_out::{Heir, WayOut, way_out};
 
 /// For tests: marks every chain as settled, as if each head had brought its second member up to

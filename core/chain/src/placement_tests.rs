@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use dfs_common::wire::meta::NodeAction;
 use dfs_common::wire::routing::RoutingHistory;
-use dfs_common::{Incarnation, Location, MemberState, RoutingTable, StorageId, StoreId};
+use dfs_common::{Incarnation, Location, MemberState, RoutingTable, Scheme, StorageId, StoreId, Tier};
 
 use super::plan::SplitMix;
 use super::*;
@@ -69,6 +69,15 @@ impl Cluster {
     fn settle(&mut self, check: impl Fn(&RoutingTable)) {
         for _ in 0..2_000 {
             let mut events: Vec<_> = plan_growth(&self.routing).into_iter().collect();
+            for tier in self
+                .routing
+                .classes
+                .tiers()
+                .into_iter()
+                .filter(|&it| it != Tier::default())
+            {
+                events.extend(plan_tables(&self.routing, tier).unwrap());
+            }
             for planned in plan_moves(&self.routing, &self.away, &BTreeSet::new()) {
                 self.joins += usize::from(matches!(planned, Move::Join { .. }));
                 events.push(match planned {
@@ -79,10 +88,11 @@ impl Cluster {
             }
             for info in self.routing.chains.values() {
                 let (chain, epoch) = (info.id, info.epoch);
+                let is_rebuilt = |state| state == MemberState::Waiting && chain.is_shard() && info.head().is_none();
                 let syncing = info
                     .members
                     .iter()
-                    .filter(|member| member.state == MemberState::Syncing);
+                    .filter(|it| it.state == MemberState::Syncing || is_rebuilt(it.state));
                 events.extend(syncing.map(|member| ClusterEvent::Resynced {
                     chain,
                     epoch,
@@ -303,4 +313,109 @@ fn differences_bring_every_version_up_to_date() {
     history.advance(Arc::new(cluster.routing));
     let update = history.since(known.version).unwrap();
     assert_eq!((update.changed().nodes.len(), update.changed().chains.len()), (1, 0));
+}
+
+const CODED: Tier = Tier {
+    class: None,
+    scheme: Scheme::Coded,
+};
+
+impl Cluster {
+    fn use_tier(&mut self, tier: Tier) {
+        let event = plan_tables(&self.routing, tier).unwrap();
+        self.apply(event.as_slice());
+    }
+}
+
+/// Also while a shard moves between two disks of one machine.
+fn no_machine_has_two_shards(routing: &RoutingTable) {
+    for set in routing.erasure_sets() {
+        let mut chains = BTreeMap::new();
+        for (chain, member) in set
+            .infos(routing)
+            .flat_map(|it| it.members.iter().map(|member| (it.id, member)))
+        {
+            let machine = &routing.locations[&member.node.into()].machine;
+            assert_eq!(*chains.entry(machine).or_insert(chain), chain, "{set:?}");
+        }
+    }
+}
+
+#[test]
+fn shards_need_six_machines_and_stay_apart_through_growth_and_losses() {
+    let mut cluster = Cluster::of_machines(5);
+    assert_eq!(
+        plan_tables(&cluster.routing, CODED),
+        Err(Shortage { tier: CODED, found: 5 })
+    );
+    cluster.add(6, None, 100);
+    cluster.use_tier(CODED);
+    for machine in [6, 7, 7, 8, 8] {
+        cluster.add(machine, None, 100);
+        cluster.settle(no_machine_has_two_shards);
+    }
+    let mut counts: BTreeMap<StorageId, usize> = BTreeMap::new();
+    for chain in cluster.routing.shard_chains() {
+        *counts.entry(chain.head().unwrap()).or_default() += 1;
+    }
+    let (fewest, most) = (counts.values().min().unwrap(), counts.values().max().unwrap());
+    assert!(counts.len() == 16 && most - fewest <= 3, "{counts:?}");
+    for machine in [[1, 6], [2, 7]] {
+        cluster.lose(machine);
+        cluster.settle(no_machine_has_two_shards);
+        assert!(
+            cluster
+                .routing
+                .shard_chains()
+                .all(|it| it.head().is_some() && it.members.len() == 1)
+        );
+    }
+    // With five machines, a set rather lacks a shard than has two on one machine.
+    cluster.lose([3, 8]);
+    cluster.settle(no_machine_has_two_shards);
+    assert!(
+        cluster
+            .routing
+            .erasure_sets()
+            .all(|set| set.serving(&cluster.routing) == 5)
+    );
+}
+
+#[test]
+fn three_racks_get_two_shards_each() {
+    let mut cluster = Cluster::default();
+    for machine in 0..12 {
+        cluster.add(machine, Some(machine % 3), 100);
+    }
+    cluster.use_tier(CODED);
+    cluster.settle(no_machine_has_two_shards);
+    for set in cluster.routing.erasure_sets() {
+        let mut racks = [0; 3];
+        for chain in set.infos(&cluster.routing) {
+            racks[(chain.head().unwrap().0 as usize - 1) % 3] += 1;
+        }
+        assert_eq!(racks, [2; 3]);
+    }
+}
+
+#[test]
+fn chains_of_a_class_follow_its_disks() {
+    let (mut cluster, class) = (Cluster::of_machines(4), "hdd".parse().unwrap());
+    let tier = Tier::replicas(Some(class));
+    for node in 1..=4 {
+        assert_eq!(shortage(&cluster.routing, tier).is_some(), node <= 3);
+        class_node(&mut cluster.routing, StorageId(node), class).unwrap();
+    }
+    cluster.use_tier(tier);
+    class_node(&mut cluster.routing, StorageId(1), "ssd".parse().unwrap()).unwrap();
+    cluster.settle(|_| {});
+    let view = view_of(&cluster.routing, tier);
+    let members: BTreeSet<_> = view
+        .chains
+        .values()
+        .flat_map(|it| &it.members)
+        .map(|it| it.node.0)
+        .collect();
+    assert_eq!(members, [2, 3, 4].into());
+    assert!(class_node(&mut cluster.routing, StorageId(2), "ssd".parse().unwrap()).is_err());
 }

@@ -6,7 +6,7 @@ use std::fmt;
 
 use dfs_common::erasure::SHARDS;
 use dfs_common::level::REPLICATION_TARGET;
-use dfs_common::{ClassName, Duty, NodeName, Result, RoutingTable, Scheme, StorageId, Tier};
+use dfs_common::{ClassName, Classes, Duty, NodeName, Result, RoutingTable, Scheme, StorageId, Tier};
 
 use super::domains::{DomainKind, Domains};
 use super::event::ClusterEvent;
@@ -20,14 +20,16 @@ const CLASSES_MAX: usize = 16;
 enum Refusal {
     #[error("{0} is not in the cluster; see: dfs status")]
     Unknown(NodeName),
-    #[error("without {0}, {1}")]
+    #[error("without {0}, {1}; to give the class up: dfs class release")]
     Needed(NodeName, Shortage),
     #[error("a cluster has at most {CLASSES_MAX} classes; see: dfs class list")]
     TooManyClasses,
+    #[error("there is no class {0}; see: dfs class list")]
+    NoClass(ClassName),
 }
 
 dfs_common::error_code!(Refusal {
-    Unknown => NotFound,
+    Unknown | NoClass => NotFound,
     Needed => Busy,
     TooManyClasses => InvalidArgument,
 });
@@ -157,6 +159,24 @@ pub fn class_node(routing: &mut RoutingTable, node: StorageId, class: ClassName)
         return Err(Refusal::TooManyClasses.into());
     }
     routing.classes.nodes.insert(node, class);
+    routing.version = routing.version.next();
+    Ok(true)
+}
+
+/// Lets the data of a class use all disks, so that its own can go. Returns whether the table changed.
+pub fn release_class(routing: &mut RoutingTable, class: ClassName) -> Result<bool> {
+    let Classes { nodes, tables } = &mut routing.classes;
+    if !tables.values().any(|it| it.class == Some(class)) {
+        return if nodes.values().any(|&it| it == class) {
+            Ok(false)
+        } else {
+            Err(Refusal::NoClass(class).into())
+        };
+    }
+    for tier in tables.values_mut().filter(|it| it.class == Some(class)) {
+        tier.class = None;
+    }
+    tables.retain(|_, tier| *tier != Tier::default());
     routing.version = routing.version.next();
     Ok(true)
 }

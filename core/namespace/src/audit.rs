@@ -184,6 +184,9 @@ fn of_policy(change: &PolicyChange) -> String {
         change.write.map(|level| format!("write {level}")),
         change.conflict.map(|policy| format!("conflict {policy}")),
         change.trash.map(|time| format!("trash {time}")),
+        change
+            .class
+            .map(|class| format!("class {}", dfs_common::ClassName::text_of(class))),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
@@ -305,6 +308,7 @@ pub(crate) fn describe_command(kind: &CommandKind, outcome: &Outcome) -> Vec<Rec
             Some(*directory),
             after_s.map_or_default(|it| format!("after {it} s")),
         ),
+        CommandKind::Tier(TierChange::Release(class)) => ("release-class", None, class.to_string()),
         CommandKind::Tier(TierChange::SetRate(bytes)) => ("set-tier-limit", None, format!("{bytes} B/s")),
         CommandKind::Administer { node, action } => ("administer", None, format!("storage-{node}: {action:?}")),
         CommandKind::PauseResyncs(true) => ("pause-resyncs", None, String::new()),

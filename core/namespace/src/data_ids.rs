@@ -4,13 +4,14 @@
 //! number of a session has an owner's row until its file is purged, and from then on the session
 //! may use only higher numbers.
 
+use dfs_common::clone::BaseId;
 use dfs_common::wire::namespace::NewData;
-use dfs_common::{DataId, InodeId};
+use dfs_common::{DataId, InodeId, SnapshotId};
 
 use crate::obstacle::OpResult;
 use crate::refusal::Refusal;
 use crate::rows::InodeRow;
-use crate::store::{self, Rows, StoreError, keys};
+use crate::store::{self, Overlay, Rows, StoreError, keys};
 use crate::transaction::Transaction;
 
 /// Gives a new file the data id that its creator asks for.
@@ -52,7 +53,49 @@ pub(crate) fn user<R: Rows + ?Sized>(rows: &R, data: DataId) -> Result<Option<In
     if let Some(inode) = owner(rows, data)? {
         return Ok(Some(inode));
     }
-    let [from, to] = [0, u64::MAX].map(|inode| keys::clone(dfs_common::clone::BaseId::cold(data), InodeId(inode)));
+    let [from, to] = [0, u64::MAX].map(|inode| keys::clone(BaseId::cold(data), InodeId(inode)));
     let claims = rows.scan(&from, &to, 1)?;
     Ok(claims.first().and_then(|(key, _)| Some(keys::clone_of(key)?.1)))
+}
+
+/// Whether the data has a base of clones, other than a cold one.
+fn has_base<R: Rows + ?Sized>(rows: &R, data: DataId) -> Result<bool, StoreError> {
+    let [from, to] = [1, u32::MAX].map(|id| {
+        keys::base(BaseId {
+            data,
+            snapshot: SnapshotId(id),
+        })
+    });
+    Ok(!rows.scan(&from, &to, 1)?.is_empty())
+}
+
+/// Remembers that the file has left this data, as long as that has a base. Shredding names a file's
+/// clones and sources, and nothing else would connect them.
+pub(crate) fn note_former<S: Rows + ?Sized>(
+    rows: &mut Overlay<'_, S>,
+    data: DataId,
+    inode: InodeId,
+) -> Result<(), StoreError> {
+    if has_base(rows, data)? {
+        rows.put(keys::former_owner(data), store::encode(&inode)?);
+        rows.put(keys::former_data(inode, data), store::encode(&data)?);
+    }
+    Ok(())
+}
+
+pub(crate) fn forget_former<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, data: DataId) -> Result<(), StoreError> {
+    if let Some(inode) = store::get(rows, &keys::former_owner(data))?
+        && !has_base(rows, data)?
+    {
+        rows.delete(keys::former_owner(data));
+        rows.delete(keys::former_data(inode, data));
+    }
+    Ok(())
+}
+
+/// The data ids that [`note_former`] has for this file.
+pub(crate) fn former<R: Rows + ?Sized>(rows: &R, inode: InodeId) -> Result<Vec<DataId>, StoreError> {
+    let [from, to] = [inode, inode.next()].map(|it| keys::former_data(it, DataId::numbered(0)));
+    let found = rows.scan(&from, &to, usize::MAX)?;
+    found.iter().map(|(key, value)| store::decode(key, value)).collect()
 }

@@ -20,6 +20,7 @@ use crate::names::storage_name;
 pub struct ClassView {
     /// `any` stands for all disks.
     pub class: String,
+    /// Without those that drain.
     pub nodes: Vec<String>,
     pub machines: usize,
     /// On its disks.
@@ -43,6 +44,24 @@ pub struct ClassAssignment {
     pub names: Vec<String>,
 }
 
+#[derive(Debug, Args)]
+pub struct ClassRelease {
+    /// The class
+    #[arg(value_parser = dfs_command::args::plain::<ClassName>)]
+    pub class: ClassName,
+}
+
+pub(crate) async fn release(admin: &Admin, ClassRelease { class }: &ClassRelease) -> Outcome<Receipt> {
+    admin
+        .client()
+        .await?
+        .change_tiering(TierChange::Release(*class))
+        .await?;
+    Ok(Receipt::new(format!(
+        "the files of class {class} may use all disks now"
+    )))
+}
+
 pub(crate) async fn list(admin: &Admin, _: &Empty) -> Outcome<Vec<ClassView>> {
     let status = admin.status_client().await?.status().await?;
     let (routing, disks) = (&status.routing, dfs_health::disks(&status));
@@ -56,8 +75,9 @@ pub(crate) async fn list(admin: &Admin, _: &Empty) -> Outcome<Vec<ClassView>> {
     let view = |class: Option<ClassName>| {
         let nodes: Vec<_> = routing
             .nodes
-            .keys()
-            .copied()
+            .values()
+            .filter(|it| it.duty != dfs_common::Duty::Draining)
+            .map(|it| it.id)
             .filter(|&it| routing.classes.admits(it, class))
             .collect();
         let sizes = nodes.iter().filter_map(|node| disks.get(node));

@@ -60,6 +60,8 @@ pub(crate) async fn at_once(admin: &Admin, request: &MoveRequest) -> Outcome<Pas
     let top = target.attributes(&cluster).await?;
     if top.inode.snapshot().is_some() {
         return Err(Failure::usage("the files of a snapshot cannot be moved"));
+    } else if top.file.is_none() && top.kind != dfs_common::wire::namespace::FileKind::Directory {
+        return Err(Failure::usage("only a regular file or a directory can be moved"));
     }
     // It also refuses users, and a cluster whose upgrade is not finalized.
     cluster.client.tiering().await?;

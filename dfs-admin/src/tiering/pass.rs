@@ -190,6 +190,13 @@ impl<'a> Pass<'a> {
         except: &BTreeSet<InodeId>,
         choose: Choice<'_>,
     ) {
+        if path.split('/').any(|name| name.starts_with(dfs_client::UPLOADS)) {
+            return self.note(
+                path,
+                0,
+                MoveOutcome::Busy("it belongs to an unfinished upload".to_owned()),
+            );
+        }
         let mut batches = Batches {
             pass: self,
             next: Vec::from_iter(self.candidate(top, || path.to_owned(), choose)),
@@ -224,7 +231,7 @@ impl<'a> Pass<'a> {
                 // Gateways write to unfinished uploads without opening them.
                 if found.kind == FileKind::Directory
                     && !except.contains(&found.inode)
-                    && name != dfs_client::UPLOADS.as_bytes()
+                    && !name.starts_with(dfs_client::UPLOADS.as_bytes())
                 {
                     left.push((found.inode, path(), 0));
                 } else if let Some(file) = self.candidate(found, path, choose) {

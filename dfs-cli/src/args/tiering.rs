@@ -1,7 +1,7 @@
 //! Arguments of `dfs class` and `dfs tier`.
 
 use clap::{Args, Subcommand};
-use dfs_admin::tiering::classes::ClassAssignment;
+use dfs_admin::tiering::classes::{ClassAssignment, ClassRelease};
 use dfs_admin::tiering::moves::MoveRequest;
 use dfs_admin::tiering::rules::{RuleRemoval, RuleRequest, TierLimit};
 use dfs_command::{ClusterArgs, ShowArgs};
@@ -14,6 +14,8 @@ pub(crate) enum ClassVerb {
     List(ShowArgs),
     /// Give disks a class. The data of their old class moves to its other disks
     Assign(Action<ClassAssignment>),
+    /// Let the files of a class spread over all disks, so that its last disks can be drained or reassigned
+    Release(Action<ClassRelease>),
 }
 
 #[derive(Debug, Subcommand)]

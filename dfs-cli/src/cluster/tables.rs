@@ -65,7 +65,10 @@ pub(crate) fn print_status(view: &StatusView) {
             .print();
         output::line("");
     }
-    print_chains(&view.chains);
+    // There are many shard chains, and `dfs chain list` has them all.
+    let is_plain =
+        |it: &ChainView| dfs_common::ChainId(it.id).is_shard() && it.members.iter().all(|it| it.state == "serving");
+    print_chains(&Vec::from_iter(view.chains.iter().filter(|it| !is_plain(it)).cloned()));
     for resync in &view.resyncs {
         output::line(&resync_line(resync));
     }

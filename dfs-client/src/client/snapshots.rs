@@ -181,7 +181,7 @@ impl Client {
         Ok(())
     }
 
-    async fn find_runs(
+    pub(crate) async fn find_runs(
         &self,
         stored: StoredData,
         length: u64,

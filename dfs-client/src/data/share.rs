@@ -9,7 +9,7 @@ use dfs_common::units::BLOCK_SIZE_BYTES;
 use dfs_common::wire::clones::{BaseAge, BaseRequest, Share};
 use dfs_common::wire::namespace::{Caller, NamespaceChange, NamespaceOp};
 use dfs_common::wire::storage::RunsWanted;
-use dfs_common::{BlockIndex, ChunkIndex, Level, Result};
+use dfs_common::{BlockIndex, ChunkIndex, Layout, Level, Result};
 use dfs_net::BoxFuture;
 use futures_util::future::try_join_all;
 use tokio::time::Instant;
@@ -59,6 +59,14 @@ fn is_shareable(source: &FileState, target: &FileState, range: &Range<u64>, how:
 }
 
 impl Mount {
+    /// A clone's data stays on the disks of its source, so a copy into another class is a real one.
+    fn is_in_class_of(&self, source: &FileState, target: &FileState) -> bool {
+        let (routing, layers) = (self.chunks.routing().current(), source.layers());
+        let class = |layout: Layout| routing.classes.tier_of(layout.table).class;
+        let mut layouts = layers.0.iter().map(|it| it.layout).chain([source.layout()]);
+        class(target.layout()).is_none_or(|wanted| layouts.all(|it| class(it) == Some(wanted)))
+    }
+
     /// Returns the end of what is shared. `None`: the range has to be copied.
     pub(crate) fn share<'a>(
         self: &'a Arc<Self>,
@@ -70,7 +78,7 @@ impl Mount {
         Box::pin(async move {
             source.follow();
             let within = || range.start..range.end.min(source.length());
-            if !is_shareable(source, target, &within(), how) {
+            if !is_shareable(source, target, &within(), how) || !self.is_in_class_of(source, target) {
                 return Ok(None);
             }
             let deadline = self.deadline();

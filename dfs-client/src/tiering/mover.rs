@@ -1,7 +1,7 @@
 //! Takes files through the steps of a move.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use dfs_common::erasure::{CODED_MIN_BYTES, SHARDS};
@@ -9,10 +9,14 @@ use dfs_common::inline::Placement;
 use dfs_common::planted::{self, Bug};
 use dfs_common::units::DEFAULT_CHUNK_SIZE_BYTES;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
-use dfs_common::wire::namespace::{Attributes, FileAttributes, NamespaceChange, NamespaceOp};
+use dfs_common::wire::namespace::{
+    Attributes, FileAttributes, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead,
+};
+use dfs_common::wire::storage::RunsWanted;
 use dfs_common::wire::tiering::{MoveStep, TierAnswer, TierRequest, WRITERS_ASKED_MAX};
 use dfs_common::{
-    ChainTableId, ChunkIndex, Epoch, Error, ErrorCode, InodeId, Level, MemberState, Result, Scheme, Tier,
+    ChainTableId, ChunkIndex, ConflictPolicy, Epoch, Error, ErrorCode, InodeId, Level, MemberState, Result, Scheme,
+    Tier,
 };
 use dfs_net::BoxFuture;
 use futures_util::future::join_all;
@@ -71,18 +75,24 @@ pub struct Mover {
     copied_bytes: Arc<AtomicU64>,
 }
 
-/// A file that is marked as leaving. Its copy is purged when this is dropped.
+/// A file that is marked as leaving. Its copy, or after the swap its old data, is purged when this is
+/// dropped.
 struct Begun {
     copy: Arc<FileCopy>,
     extents: Extents,
     scheme: Scheme,
     /// The file's `change` with the mark.
     change: u64,
+    /// A swap was sent that may still take effect, and it must not find its copy purged. So the copy
+    /// stays until the session ends, which also ends the swap.
+    is_undecided: AtomicBool,
 }
 
 impl Drop for Begun {
     fn drop(&mut self) {
-        self.copy.client.mount().session.let_go(self.copy.target.inode);
+        if !self.is_undecided.load(Ordering::Relaxed) {
+            self.copy.client.mount().session.let_go(self.copy.target.inode);
+        }
     }
 }
 
@@ -156,6 +166,20 @@ impl Mover {
             .await
     }
 
+    /// A cached answer may be from before this mover's own mark.
+    async fn attributes(&self, inode: InodeId) -> Result<Attributes> {
+        match self
+            .client
+            .read_uncached(&[NamespaceRead::GetAttributes { inode }])
+            .await?
+            .pop()
+            .transpose()?
+        {
+            Some(NamespaceAnswer::Attributes(found)) => Ok(found),
+            _ => Err(mismatch()),
+        }
+    }
+
     /// The table of the tier, which the group makes if it has none.
     async fn table_for(&self, tier: Tier) -> Result<ChainTableId> {
         let (routing, deadline) = (self.client.mount().chunks.routing(), self.client.mount().deadline());
@@ -179,7 +203,10 @@ impl Mover {
             let routing = mount.chunks.routing().current();
             let mut members = routing.chain(chain).into_iter().flat_map(|it| &it.members);
             let is_away = members.any(|it| it.state != MemberState::Serving && it.complete_until > Epoch(0));
-            if is_away && source.policy.write == Level::One {
+            // A mount's options may choose ONE, and a policy that keeps conflicts counts on those writes.
+            let keeps_lone_writes =
+                source.policy.write == Level::One || source.policy.conflict != ConflictPolicy::LastWriteWins;
+            if is_away && keeps_lone_writes && routing.write_floor.is_none_or(|floor| floor == Level::One) {
                 return Err(Reason::MemberAway(chain).into());
             }
             let (covers, whose) = ((Epoch(u64::MAX), Level::Quorum), (mount.session.id(), source.inode));
@@ -201,7 +228,7 @@ impl Mover {
     async fn begin(&self, inode: InodeId, mut tier: Tier) -> Result<Option<Begun>> {
         let (mount, deadline) = (self.client.mount(), self.client.mount().deadline());
         mount.session.check_writable([inode])?;
-        let source = match mount.fetch_attributes(inode, deadline).await {
+        let source = match self.attributes(inode).await {
             Err(error) if matches!(error.code, ErrorCode::StaleInode | ErrorCode::NotFound) => return Ok(None),
             source => source?,
         };
@@ -244,6 +271,7 @@ impl Mover {
             extents,
             scheme: tier.scheme,
             change: change + 1,
+            is_undecided: AtomicBool::new(false),
         }))
     }
 
@@ -259,24 +287,34 @@ impl Mover {
     }
 
     async fn finish(&self, begun: Begun, writers: &[InodeId]) -> MoveOutcome {
-        let (inode, mount) = (begun.copy.source.inode, self.client.mount());
+        let inode = begun.copy.source.inode;
         let outcome = if writers.contains(&inode) {
-            MoveOutcome::Busy("it is open for writing, or a mount that may have it open does not answer".to_owned())
+            MoveOutcome::Busy(
+                "it is open for writing, or a session that may have it open is silent; see: dfs session list"
+                    .to_owned(),
+            )
         } else {
             self.copy_and_swap(&begun)
                 .await
                 .map_or_else(MoveOutcome::from, |()| MoveOutcome::Moved)
         };
         if outcome == MoveOutcome::Moved {
+            begun.is_undecided.store(false, Ordering::Relaxed);
             return outcome;
         }
-        match mount.fetch_attributes(inode, mount.deadline()).await {
+        let now = self.attributes(inode).await;
+        let is_over = match &now {
             Ok(now) if now.change == begun.change => {
                 // A mark that stays only costs its readers some questions.
                 let placement = Placement::Chains;
-                drop(self.step(NamespaceOp::Place { inode, placement }).await);
-                outcome
+                self.step(NamespaceOp::Place { inode, placement }).await.is_ok()
             }
+            Ok(_) => true,
+            Err(error) => error.code == ErrorCode::StaleInode,
+        };
+        begun.is_undecided.fetch_and(!is_over, Ordering::Relaxed);
+        match now {
+            Ok(now) if now.change == begun.change => outcome,
             // A truncation or a removal makes the reads of the copy fail.
             Ok(now) if now.nlink > 0 && matches!(outcome, MoveOutcome::Failed(_)) => {
                 MoveOutcome::Busy("it has changed".to_owned())
@@ -287,7 +325,33 @@ impl Mover {
         }
     }
 
+    /// Whether the file was only opened for writing since it was encoded in this tier.
+    async fn is_still_cold(&self, copy: &FileCopy) -> Result<bool> {
+        let (source, routing) = (&copy.source, self.client.mount().chunks.routing().current());
+        let (Some(file), mut is_written) = (&source.file, false) else {
+            return Ok(false);
+        };
+        let [base, target] = [
+            file.layers.cold().map_or(file.layout, |it| it.layout),
+            copy.target.layout,
+        ];
+        if !file.layers.is_whole_cold(source.length_bytes)
+            || routing.classes.tier_of(base.table) != routing.classes.tier_of(target.table)
+        {
+            return Ok(false);
+        }
+        let own = StoredData::own(source.inode, file.data, file.layout);
+        self.client
+            .find_runs(own, source.length_bytes, RunsWanted::First, |_| is_written = true)
+            .await?;
+        Ok(!is_written)
+    }
+
     async fn copy_and_swap(&self, begun: &Begun) -> Result<()> {
+        if self.is_still_cold(&begun.copy).await? {
+            let (inode, change, step) = (begun.copy.source.inode, begun.change, MoveStep::Stay);
+            return self.step(NamespaceOp::Move { inode, change, step }).await.map(drop);
+        }
         let (mount, target) = (self.client.mount(), begun.copy.target);
         let (size, ranges) = match begun.scheme {
             Scheme::Replicas => (MIB, dfs_common::ranges::ByteRanges::default()),
@@ -341,6 +405,7 @@ impl Mover {
             ranges,
         };
         let (inode, change) = (begun.copy.source.inode, begun.change);
+        begun.is_undecided.store(true, Ordering::Relaxed);
         self.step(NamespaceOp::Move { inode, change, step }).await.map(drop)
     }
 }

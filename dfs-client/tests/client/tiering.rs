@@ -8,11 +8,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use dfs_client::tiering::{MoveOutcome, Mover};
-use dfs_client::{Client, IfExists, OpenMode, SyncScope};
+use dfs_client::{Client, IfExists, OpenMode, Reply, SyncScope, Transport};
+use dfs_common::MetaId;
 use dfs_common::inline::Placement;
 use dfs_common::wire::lease::LEASE_OVER_MS;
+use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::{Attributes, Caller, SetAttributes};
+use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::wire::tiering::TierChange;
 use dfs_common::{ChunkIndex, FileHandleId, InodeId, Scheme, StorageId, Tier, Timestamp, ValidName, VolumeLimits};
 use dfs_namespace::command::CommandKind;
@@ -78,6 +82,35 @@ async fn compare(client: &Client, handle: FileHandleId, file: &File) -> Verdict 
 }
 
 impl World {
+    fn start(seed: u64) -> Self {
+        let addresses = (1..=NODES).map(|node| ([127, 0, 0, 1], 7_000 + node as u16).into());
+        let cluster = Cluster::start_at(addresses.collect(), seed, Servers::NEW, true);
+        cluster.submit(CommandKind::BeginWith(dfs_common::wire::PROTOCOL_VERSION));
+        for node in (4..=NODES).map(StorageId) {
+            cluster.submit(CommandKind::Tier(TierChange::SetClass(node, "hdd".parse().unwrap())));
+        }
+        Self {
+            cluster,
+            events: RefCell::default(),
+            is_over: Cell::new(false),
+        }
+    }
+
+    async fn create(&self, client: &Client, (top, name): (InodeId, &str), content: Vec<u8>) -> Verdict<File> {
+        let name = ValidName::new(name)?;
+        let (made, handle) = Box::pin(client.create(ROOT, top, &name, 0o666, IfExists::Fail)).await?;
+        Box::pin(client.write(handle, 0, content.clone().into())).await?;
+        let mut file = File {
+            name,
+            inode: made.inode,
+            content,
+            times: [made.mtime; 2],
+            reader: None,
+        };
+        self.close_written(client, handle, &mut file).await?;
+        Ok(file)
+    }
+
     fn note(&self, event: Event) {
         self.cluster.log(|| format!("{event:?}"));
         self.events.borrow_mut().insert(event);
@@ -259,12 +292,6 @@ impl World {
 
     async fn simulate(&self, seed: u64) -> Verdict {
         let (tenant, mut dice) = (Tenant::of(seed), Dice::new(seed));
-        self.cluster
-            .submit(CommandKind::BeginWith(dfs_common::wire::PROTOCOL_VERSION));
-        for node in (4..=NODES).map(StorageId) {
-            self.cluster
-                .submit(CommandKind::Tier(TierChange::SetClass(node, "hdd".parse()?)));
-        }
         let top = tenant.set_up(&self.cluster, VolumeLimits::default());
         self.wait_until_whole().await;
         let mounts = [
@@ -278,18 +305,10 @@ impl World {
             300_000
         };
         for (name, length) in [("a", 9_000), ("b", 70_000), ("c", longest)] {
-            let (name, content) = (ValidName::new(name)?, bytes_of(&mut dice, length));
-            let (made, handle) = Box::pin(mounts[0].create(ROOT, top, &name, 0o666, IfExists::Fail)).await?;
-            Box::pin(mounts[0].write(handle, 0, content.clone().into())).await?;
-            let mut file = File {
-                name,
-                inode: made.inode,
-                content,
-                times: [made.mtime; 2],
-                reader: None,
-            };
-            self.close_written(&mounts[0], handle, &mut file).await?;
-            files.push(file);
+            files.push(
+                self.create(&mounts[0], (top, name), bytes_of(&mut dice, length))
+                    .await?,
+            );
         }
         let moving = Box::pin(self.keep_moving(files.iter().map(|it| it.inode).collect(), dice.fork()));
         futures_util::future::try_join(moving, Box::pin(self.work(&mounts, &mut files, dice.fork()))).await?;
@@ -342,12 +361,7 @@ fn bytes_of(dice: &mut Dice, length: usize) -> Vec<u8> {
 /// An error is the log of the run, and its last line says what is wrong.
 fn run(seed: u64) -> Result<BTreeSet<Event>, String> {
     runtime(seed).block_on(async {
-        let addresses = (1..=NODES).map(|node| ([127, 0, 0, 1], 7_000 + node as u16).into());
-        let world = World {
-            cluster: Cluster::start_at(addresses.collect(), seed, Servers::NEW, true),
-            events: RefCell::default(),
-            is_over: Cell::new(false),
-        };
+        let world = World::start(seed);
         let verdict = timeout(Duration::from_mins(20), Box::pin(world.simulate(seed))).await;
         let log = world.cluster.inner().log.take().unwrap_or_default();
         match verdict.unwrap_or_else(|_| Err("it hangs".into())) {
@@ -371,6 +385,71 @@ fn programs_notice_nothing_of_moves() {
         count < 12 || events.len() == Event::PowerCut as usize + 1,
         "only {events:?}"
     );
+}
+
+/// Holds back a swap, and from then on fails every request about files. Keep-alives pass.
+struct Stalling {
+    end: End,
+    swap: parking_lot::Mutex<Option<MetaRequest>>,
+}
+
+impl Transport for Stalling {
+    fn meta<'a>(&'a self, server: MetaId, request: &'a MetaRequest) -> Reply<'a, MetaResponse> {
+        let (text, mut swap) = (format!("{request:?}"), self.swap.lock());
+        if text.contains("step: Swap") {
+            *swap = Some(request.clone());
+        }
+        if swap.is_some() && ["Change", "Read", "Leased"].iter().any(|it| text.starts_with(it)) {
+            return Box::pin(std::future::pending());
+        }
+        self.end.meta(server, request)
+    }
+
+    fn storage<'a>(
+        &'a self,
+        node: StorageId,
+        request: &'a StorageRequest,
+        payload: &'a [Bytes],
+    ) -> Reply<'a, (StorageResponse, Bytes)> {
+        self.end.storage(node, request, payload)
+    }
+}
+
+/// Its purge takes several steps, and the swap could come between them.
+#[test]
+fn a_copy_is_not_purged_while_its_swap_may_still_arrive() {
+    runtime(1).block_on(Box::pin(async {
+        let (world, mut dice) = (World::start(1), Dice::new(1));
+        world.wait_until_whole().await;
+        let mount = world.connect(Tenant::Host, &mut dice).await.unwrap().0;
+        let file = world
+            .create(&mount, (InodeId::ROOT, "file"), bytes_of(&mut dice, 70_000))
+            .await
+            .unwrap();
+        let link = Arc::new(Stalling {
+            end: End(Wire::new(&world.cluster, 2)),
+            swap: None.into(),
+        });
+        let mover = Client::connect_over(Tenant::Host.options("mover".into()), Arc::clone(&link) as _);
+        let (mover, tier) = (
+            Mover::new(Box::pin(mover).await.unwrap()),
+            Tier::replicas("hdd".parse().ok()),
+        );
+        assert!(matches!(
+            mover.move_files(&[(file.inode, tier)]).await[..],
+            [MoveOutcome::Failed(_)]
+        ));
+        sleep(Duration::from_secs(30)).await;
+        assert_eq!(world.cluster.state.orphan_numbers(None, 9).unwrap().len(), 1);
+        let swap = link.swap.lock().take().unwrap();
+        link.end.meta(MetaId(1), &swap).await.unwrap();
+        let mode = OpenMode {
+            read: true,
+            ..OpenMode::default()
+        };
+        let handle = Box::pin(mount.open(file.inode, mode)).await.unwrap().1;
+        compare(&mount, handle, &file).await.unwrap();
+    }));
 }
 
 /// A bug is planted for the whole process.

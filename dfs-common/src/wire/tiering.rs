@@ -94,6 +94,8 @@ pub enum TierChange {
     SetRate(u64),
     /// It is refused with `Busy` while another mover reports.
     Report(Box<MoverReport>),
+    /// Makes the tables of the class those of all disks.
+    Release(ClassName),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -123,4 +125,6 @@ pub enum MoveStep {
         /// The bytes that the copy has. The rest are holes.
         ranges: ByteRanges,
     },
+    /// The file has no blocks besides those of its cold base, so it is cold again without a copy.
+    Stay,
 }

@@ -85,6 +85,8 @@ pub enum Kind {
     ShardRebuilt,
     ShardMended,
     StrayShardRemoved,
+    /// An administrator has given up a lost disk for which a replicated chain waited.
+    LossAccepted,
 }
 
 impl Kind {
@@ -146,6 +148,7 @@ impl Kind {
         Self::ShardRebuilt,
         Self::ShardMended,
         Self::StrayShardRemoved,
+        Self::LossAccepted,
     ];
 }
 

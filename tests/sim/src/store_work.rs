@@ -99,6 +99,9 @@ impl World {
                 if !chunks.is_empty() {
                     self.fired(Kind::Forgotten);
                     chunks.iter().for_each(|&tombstone| self.watch_forgetting(tombstone));
+                    // A survey that overlaps a purge may store a shard again, and a later one drops it.
+                    let is_forgotten = |chunk| chain.is_shard() && chunks.iter().any(|it| it.0 == chunk);
+                    self.watch.versions.retain(|&(chunk, _), _| !is_forgotten(chunk));
                     self.forgotten.extend(chunks.iter().map(|&(chunk, _)| chunk));
                 }
                 execute(self, work)?

@@ -37,3 +37,15 @@ fn snapshots_keep_their_blocks_through_all_faults() {
         assert_eq!(outcome.violation, None, "cargo xtask sim --seed {seed}");
     }
 }
+
+#[test]
+fn files_can_be_decoded_after_moves_under_all_faults() {
+    for seed in (1..=200).map(|it| Schedule::FIRST_WITH_TIERING + it) {
+        let outcome = run(&Schedule::draw(seed), Log::Off);
+        assert_eq!(outcome.violation, None, "cargo xtask sim --seed {seed}");
+        assert!(
+            seed % 10 > 0 || outcome.hash == run(&Schedule::draw(seed), Log::On).hash,
+            "seed {seed}"
+        );
+    }
+}

@@ -30,8 +30,9 @@ is_whole() { holds 1 'all(.chains[].members[]; .state == "serving") and all(.sto
 used() { on 1 dfs class list -o json | jq '.[0].used_bytes'; }
 stored() { local n; for n in "${DISKS[@]}"; do on "$n" 'du -sB1 disk1 | cut -f 1'; done | jq -s add; }
 counted() { local n; for n in "${DISKS[@]}"; do on "$n" "python3 cold.py count $1"; done | jq -s add; }
+is_settled() { local before; before=$(used); sleep 1.5; [ "$(used)" = "$before" ]; }
 times_size() { jq -n "$1 / $MIB / 1048576 * 1000 | round / 1000"; }
-is_small() { [ "$($1)" -le $((MIB * 1048576 * 16 / 10)) ]; }
+is_small() { [ "$(used)" -le $((MIB * 1048576 * 16 / 10)) ]; }
 speed() { echo $(($1 * 1000 / ($(now_ms) - began))); }
 # Prints MiB/s. A new mount has nothing cached.
 read_all() { on $HOST "umount mnt; dfs mount mnt; python3 cold.py check mnt/$1"; }
@@ -52,9 +53,8 @@ on $HOST "dfs mount mnt; python3 cold.py write mnt/cold $MIB"
 began=$(now_ms)
 on $HOST dfs tier move mnt/cold --erasure-coding
 echo "encoding: $(speed "$MIB") MiB/s"
-soon is_small used
-soon is_small stored
-echo "space: $(times_size "$(used)") times the size in use, and $(times_size "$(stored)") times on the disks"
+soon is_small
+echo "space: $(times_size "$(used)") times the size in use; the segment files, with the free ones, have $(times_size "$(stored)")"
 
 if has speed; then
     on $HOST "python3 cold.py write mnt/warm $((MIB / 4)); python3 cold.py write mnt/twin $((MIB / 4))"
@@ -64,7 +64,7 @@ if has speed; then
     jq -Rrs '[splits("\n") | select(. != "") | split(" ") | map(tonumber)] | map(. + [.[0] / .[1]]) | sort_by(.[2])
         | "healthy read, cold and replicated MiB/s: \(map(.[:2])); the median ratio is \(.[3][2] * 100 | round / 100)"' "$T/speeds"
     on $HOST rm -r mnt/warm mnt/twin
-    soon is_small used
+    soon is_small
 fi
 
 if has pairs; then
@@ -115,15 +115,16 @@ if has loss; then
 fi
 
 if has power; then
-    on $HOST 'python3 cold.py write mnt/moving 128'
-    RANDOM=1
+    moving=$((MIB < 128 ? MIB : 128))
+    on $HOST "python3 cold.py write mnt/moving $moving"
+    RANDOM=1 schemes=(--erasure-coding --replicas)
     for cut in $(seq "$CUTS"); do
-        schemes=(--erasure-coding --replicas)
+        soon is_settled
         start=$(used)
-        on $HOST "dfs tier move mnt/moving ${schemes[cut % 3 / 2]} --limit 40MiB" > /dev/null 2>&1 &
+        on $HOST "dfs tier move mnt/moving ${schemes[cut % 3 / 2]} --limit $((moving / 4))MiB" > /dev/null 2>&1 &
         MOVER=$!
         # A cut counts only if it hits a move: one that has begun to copy, or has got further.
-        until [ "$(used)" -gt $((start + (1 + RANDOM % 60) * 1048576)) ] || ! kill -0 $MOVER 2> /dev/null; do sleep .1; done
+        until [ "$(used)" -gt $((start + (1 + RANDOM % (moving / 2)) * 1048576)) ] || ! kill -0 $MOVER 2> /dev/null; do sleep .1; done
         case $((cut % 4)) in
             0) victims=(1 2 3 "${DISKS[@]}") ;;
             1) victims=("${DISKS[@]}") ;;
@@ -140,6 +141,6 @@ if has power; then
         soon on $HOST "dfs tier move mnt/moving ${schemes[1 - (cut + 1) % 3 / 2]}"
     done
     on $HOST 'dfs verify mnt/moving; rm -r mnt/moving mnt/file-* 2> /dev/null || true'
-    soon is_small used
+    soon is_small
     speed=$(read_all cold)
 fi

@@ -27,7 +27,7 @@ fn show(output: io::PipeReader) -> String {
 }
 
 #[track_caller]
-fn script(line: &str) {
+pub(crate) fn script(line: &str) {
     let (name, arguments) = line.split_once(' ').unwrap_or((line, ""));
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("suites/machines").join(name);
     let (output, input) = io::pipe().unwrap();

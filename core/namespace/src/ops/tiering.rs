@@ -8,6 +8,7 @@
 //! A mount that wants to write removes the mark first.
 
 use dfs_common::clone::{Backing, BaseId, Holes, Layer, Layers, RANGES_MAX};
+use dfs_common::conflict::{Conflict, ConflictState};
 use dfs_common::inline::Placement;
 use dfs_common::ranges::ByteRanges;
 use dfs_common::wire::namespace::{NamespaceChange, WrappedKey};
@@ -35,21 +36,50 @@ pub(super) fn take_step<S: Rows + ?Sized>(
     let Body::Regular { cut, key, backing, .. } = &row.body else {
         return Err(Refusal::NotRegular(inode).into());
     };
-    let (first, end) = keys::conflicts(inode);
     if row.is_growing() {
         return refused("it is open for writing");
     } else if row.change != change || cut.is_cutting() {
         return refused("it has changed");
     } else if backing.placement.is_in_metadata() || row.nlink == 0 || key.bytes.is_empty() {
         return refused("it is inline, removed or shredded");
-    } else if !tx.rows.scan(&first, &end, 1)?.is_empty() {
+    } else if has_open_conflict(tx.rows, inode)? {
         // Their other versions lie in the chains of the present data id.
         return refused("it has conflicts; see: dfs conflicts");
     }
     match step {
         MoveStep::Begin(table) => begin(tx, (inode, row), *table),
         MoveStep::Swap { copy, ranges } => swap(tx, (inode, row), *copy, ranges),
+        MoveStep::Stay => stay(tx, (inode, row)),
     }
+}
+
+fn stay<S: Rows + ?Sized>(
+    tx: &mut Transaction<'_, '_, S>,
+    (inode, mut row): (InodeId, InodeRow),
+) -> OpResult<NamespaceChange> {
+    match &mut row.body {
+        Body::Regular {
+            length_bytes, backing, ..
+        } if backing.placement == Placement::Leaving && backing.layers.is_whole_cold(*length_bytes) => {
+            backing.placement = Placement::Cold;
+        }
+        _ => return Err(Refusal::NotMoved(inode, "it has changed").into()),
+    }
+    row.change += 1;
+    tx.put_changed(inode, &row)
+}
+
+fn has_open_conflict<R: Rows + ?Sized>(rows: &R, inode: InodeId) -> Result<bool, StoreError> {
+    let (first, end) = keys::conflicts(inode);
+    for (key, value) in rows.scan(&first, &end, usize::MAX)? {
+        if !matches!(
+            store::decode::<Conflict>(&key, &value)?.state,
+            ConflictState::Resolved { .. }
+        ) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Adds an inode whose purge removes this data. Without a data id, it takes that of its number.
@@ -182,6 +212,7 @@ fn swap<S: Rows + ?Sized>(
     if backing.placement != Placement::Leaving {
         return Err(refused("it has changed").into());
     }
+    crate::data_ids::note_former(tx.rows, *data, inode)?;
     backing.origin = backing.origin.or(Some(*data));
     std::mem::swap(data, spare_data);
     std::mem::swap(layout, spare_layout);

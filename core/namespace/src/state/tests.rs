@@ -25,6 +25,7 @@ mod quotas;
 mod removals;
 mod snapshots;
 mod tables;
+mod tiering;
 mod tokens;
 mod trash;
 mod usage;

@@ -29,13 +29,15 @@ enum Refusal {
     OtherMover(String),
     #[error("the mover's report is too long")]
     LongReport,
+    #[error("rules move files to this class; see: dfs tier list")]
+    HasRules,
 }
 
 dfs_common::error_code!(Refusal {
     NoDirectory => NotDirectory,
     NoRule => NotFound,
     TooMany | LongReport => InvalidArgument,
-    OtherMover => Busy,
+    OtherMover | HasRules => Busy,
 });
 
 fn read<R: Rows + ?Sized>(rows: &R) -> Result<Tiering, StoreError> {
@@ -80,6 +82,14 @@ impl<S: Store> Applier<'_, S> {
             TierChange::GuessClass(node, class) | TierChange::SetClass(node, class) => {
                 Ok(self.change_routing(|table| dfs_chain::class_node(table, node, class)))
             }
+            TierChange::Release(class) => {
+                for (directory, rules) in read(&self.rows)?.rules {
+                    if rules.iter().any(|it| it.to.class == Some(class)) && is_directory(&self.rows, directory)? {
+                        return self.administered(refuse(Refusal::HasRules));
+                    }
+                }
+                Ok(self.change_routing(|table| dfs_chain::release_class(table, class)))
+            }
             _ => {
                 let done = self.change_rules(change, now);
                 self.administered(done)
@@ -90,7 +100,9 @@ impl<S: Store> Applier<'_, S> {
     fn change_rules(&mut self, change: &TierChange, now: Timestamp) -> OpResult<()> {
         let mut tiering = read(&self.rows)?;
         match *change {
-            TierChange::SetClass(..) | TierChange::GuessClass(..) | TierChange::Use(_) => return Ok(()),
+            TierChange::SetClass(..) | TierChange::GuessClass(..) | TierChange::Use(_) | TierChange::Release(_) => {
+                return Ok(());
+            }
             TierChange::AddRule(directory, rule) => {
                 add_rule(&self.rows, &mut tiering, directory, rule)?;
                 tiering.changed = now;

@@ -40,6 +40,7 @@
 //! | `B` data(16) snapshot(4) 0 | the volume against whose share that base counts |
 //! | `C` data(16) snapshot(4) inode(8) | that file may show the base |
 //! | `F` data(16) 0(4) inode(8) | the same for a cold base; no search reads these |
+//! | `M` 0 data(16), `M` 1 inode(8) data(16) | the file that has moved away from a base's data; that data id |
 //! | `W` data(16) 0(4) inode(8) | empty: that claim on a cold base may be unused |
 //! | `P` directory(8) record(8) | where the directory was until that record, and its row |
 //! | `Q` segment(8) record(8) directory(8) | empty: that row goes with this segment of the trail |
@@ -536,6 +537,16 @@ pub fn base(id: BaseId) -> Vec<u8> {
         &id.snapshot.0.to_be_bytes(),
     ]
     .concat()
+}
+
+/// The file that had this data before a move.
+pub fn former_owner(data: DataId) -> Vec<u8> {
+    [&b"M\0"[..], &data_owner(data)[1..]].concat()
+}
+
+/// The reverse. The first and last possible ids bound those of one file.
+pub fn former_data(inode: InodeId, data: DataId) -> Vec<u8> {
+    [&b"M\x01"[..], &inode.0.to_be_bytes(), &data_owner(data)[1..]].concat()
 }
 
 pub fn base_volume(id: BaseId) -> Vec<u8> {

@@ -8,6 +8,7 @@ use std::path::Path;
 use dfs_client::{AdminClient, Keys};
 use dfs_command::{Failure, Outcome, output};
 use dfs_common::config::ClusterConfig;
+use dfs_common::erasure::{DATA_SHARDS, SHARDS};
 use dfs_common::inline::Placement;
 use dfs_common::units::blocks_for;
 use dfs_common::wire::namespace::{Attributes, ENTRIES_MAX, FileKind, NamespaceAnswer, NamespaceRead};
@@ -43,6 +44,24 @@ pub(crate) struct Counts {
 
 const WORDS: [&str; 4] = ["damaged", "unreadable", "may be old", "has holes"];
 
+async fn can_be_decoded(client: &AdminClient, file: &Attributes) -> dfs_common::Result<bool> {
+    let Some(layer) = file.file.as_ref().and_then(|it| it.layers.cold()) else {
+        return Ok(true);
+    };
+    let routing = client.status().await?.routing;
+    let chunks = layer.length_bytes.div_ceil(layer.layout.chunk_size_bytes.into()) as usize;
+    let chains = routing
+        .tables
+        .get(&layer.layout.table)
+        .into_iter()
+        .flat_map(|it| layer.layout.chains(it));
+    let mut sets = chains
+        .step_by(SHARDS)
+        .take(chunks)
+        .filter_map(dfs_common::ChainId::shard);
+    Ok(sets.all(|(set, _)| set.serving(&routing) >= DATA_SHARDS))
+}
+
 async fn harm(
     client: &AdminClient,
     keys: &Keys,
@@ -63,11 +82,22 @@ async fn harm(
         Some(_) => return Ok(Some(Harm::Unreadable)),
         None => file,
     };
-    let places = client.locate(file).await?;
+    let mut places = client.locate(file).await?;
+    let data = file.file.as_ref();
+    let is_coded = data.is_some_and(|it| it.layers.cold().is_some());
+    if data.is_some_and(|it| it.placement == Placement::Cold) {
+        places.clear();
+    }
     if places.iter().any(|it| it.chain.head().is_none()) {
         return Ok(Some(Harm::Unreadable));
     }
     match client.verify_file(file, keys).await {
+        // Shards have no holes, and need not all be there.
+        Ok(report) if report.is_sound() && is_coded => {
+            if !report.missing.is_empty() && !can_be_decoded(client, file).await? {
+                return Ok(Some(Harm::Unreadable));
+            }
+        }
         Ok(report) if report.is_sound() => {
             let chunk_bytes = file.file.as_ref().map_or(0, |it| u64::from(it.layout.chunk_size_bytes));
             let expected = places.iter().map(|place| {
@@ -85,7 +115,7 @@ async fn harm(
     let is_clone = file
         .file
         .as_ref()
-        .is_some_and(|it| it.layers.visible().next().is_some());
+        .is_some_and(|it| it.layers.visible().any(|(layer, _)| !layer.base.is_cold()));
     let has_old_chain =
         places.iter().any(|it| record.old_chains.contains(&it.chain.id)) || (is_clone && !record.old_chains.is_empty());
     let is_recent = record

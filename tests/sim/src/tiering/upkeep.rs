@@ -10,6 +10,7 @@ use dfs_common::wire::tiering::TierChange;
 use dfs_common::{
     ChainId, ChunkIndex, CutEpoch, DataId, InodeId, Result, Scheme, SessionId, StorageId, Tier, VolumeId,
 };
+use dfs_common::{ChainInfo, MemberState};
 use dfs_namespace::command::{ClusterEvent, CommandKind};
 use futures_util::future::join_all;
 
@@ -50,7 +51,13 @@ impl World {
             let mount = Mount::new(port).await;
             loop {
                 mount.port.sleep(PURGE_MS).await;
+                end_sessions(&mount.port).await;
                 let _ = purge(&mount).await;
+                if let Some(node) = mount.port.with(|world| world.awaited_victim()).await {
+                    let action = NodeAction::AcceptDataLoss;
+                    mount.port.propose(CommandKind::Administer { node, action }).await;
+                    mount.port.with(|world| world.fired(Kind::LossAccepted)).await;
+                }
             }
         });
     }
@@ -81,12 +88,26 @@ impl World {
             .then(|| format!("files are in use, or {orphans:?} are not purged: {:?}", self.files))
     }
 
-    /// Ends the sessions of movers that have finished or crashed. Returns the orphans that no other
-    /// mover may have open.
-    fn purgeable(&mut self) -> Vec<InodeId> {
-        for (_, session) in self.files.busy.extract_if(.., |task, _| !self.tasks.contains_key(task)) {
-            self.files.ended.extend(session);
-        }
+    /// The sessions of movers that have finished or crashed.
+    fn idle_sessions(&self) -> Vec<SessionId> {
+        let idle = self
+            .files
+            .busy
+            .iter()
+            .filter(|(task, _)| !self.tasks.contains_key(task));
+        idle.filter_map(|(_, session)| *session).collect()
+    }
+
+    /// Whether a replicated chain waits for the disk that is lost. That happens if it fails just after
+    /// another complete member has left (docs/reference/limits.md). I15 tells whether data is lost.
+    fn awaited_victim(&self) -> Option<StorageId> {
+        let (node, table) = (self.nodes[self.schedule.character.victim?].id, self.group.decided());
+        let waits = |it: &ChainInfo| it.head().is_none() && it.state_of(node) == Some(MemberState::LastServer);
+        (self.calm && table.nodes.get(&node)?.alive && table.replicated().any(waits)).then_some(node)
+    }
+
+    /// The orphans that no mover may have open.
+    fn purgeable(&self) -> Vec<InodeId> {
         let movers: BTreeSet<_> = self.files.busy.values().flatten().collect();
         let orphans = self.group.witness.orphan_numbers(None, usize::MAX).unwrap();
         let is_open = |inode| {
@@ -123,6 +144,24 @@ async fn make_tables(port: &Port) {
             (None, None) => return,
         };
         port.propose(command).await;
+    }
+}
+
+/// A swap that is still on its way must come before the end of its session in the log, or fail.
+async fn end_sessions(port: &Port) {
+    let sessions = port.with(|world| world.idle_sessions()).await;
+    let command = CommandKind::EndSessions {
+        sessions: sessions.clone(),
+    };
+    if !sessions.is_empty() && port.propose(command).await.is_some() {
+        port.with(move |world| {
+            world
+                .files
+                .busy
+                .retain(|_, it| it.is_none_or(|it| !sessions.contains(&it)));
+            world.files.ended.extend(sessions);
+        })
+        .await;
     }
 }
 

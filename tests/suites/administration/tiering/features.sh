@@ -11,6 +11,8 @@ V=$M/v; dfs volume create "$V" --owner alice --bytes 200M; fill "$V"; cp -a "$V"
 dfs backup init "$R"; dfs backup create "$M" --to "$R"; dfs snapshot create "$V" --name before
 gateway ONE; head -c 20000000 /dev/urandom > object
 boto <<< 's3 = client("alice"); s3.create_bucket(Bucket="records"); s3.upload_file("object", "records", "object")'
+boto <<< 's3 = client("alice"); at = dict(Bucket="records", Key="late"); at["UploadId"] = s3.create_multipart_upload(**at)["UploadId"]
+json.dump([at, s3.upload_part(PartNumber=1, Body=bytes(range(256)) * 24000, **at)["ETag"]], open("upload.json", "w"))'
 etag() { boto <<< 'print(client("alice").head_object(Bucket="records", Key="object")["ETag"])'; }
 counted() { df -B1 --output=used,iused "$V" | tail -n 1; }
 packed() { du -sb "$R/packs" | cut -f 1; }
@@ -21,6 +23,9 @@ is "$(etag)" "$tag"; boto <<< 'client("alice").download_file("records", "object"
 is "$(counted)" "$count"; same first "$V"; anew cmp "$L/first/large" v/.snapshots/before/large
 dfs backup create "$M" --to "$R"; [ $(($(packed) - sent)) -lt 20000 ]
 is "$(dfs backup create "$M" --to "$R" -o json | jq .read_bytes)" 0
+boto <<< 's3 = client("alice"); at, tag = json.load(open("upload.json")); tags = [tag, s3.upload_part(PartNumber=2, Body=b"end", **at)["ETag"]]
+s3.complete_multipart_upload(MultipartUpload={"Parts": [{"PartNumber": n, "ETag": it} for n, it in enumerate(tags, 1)]}, **at)
+same(open(f"{M}/records/late", "rb").read(), bytes(range(256)) * 24000 + b"end")'
 dfs backup restore "$R" restored --path v; same first restored/v
 
 dfs snapshot create "$V" --name cold; dfs clone "$V/large" "$V/twin"; alter "$V"; cp -a first second; cp -a first/large second/twin; alter second
@@ -42,5 +47,5 @@ stop storage-7; dfs verify "$V"; anew cmp "$L/first/large" v/large
 
 cp object "$V/secret"; dfs tier move "$V/secret" --erasure-coding; dfs snapshot create "$V" --name last; dfs shred "$V/secret"
 fails . anew cat v/.snapshots/last/secret
-for name in $(dfs snapshot list "$V" -o json | jq -r '.volumes[].snapshots[].name'); do dfs snapshot remove "$V" --name "$name"; done
+for name in $(dfs snapshot list "$V" -o json | jq -r '.snapshots[].name'); do dfs snapshot remove "$V" --name "$name"; done
 rm -r "${V:?}"/*; anew cmp "$L/fetched" records/object

@@ -18,7 +18,11 @@ dfs tier move "$V" --to any --erasure-coding; is_in "$V/large" 'any erasure-code
 soon uses_below 29; cmp large - <&3; exec 3<&-; is "$(look)" "$before"
 
 read -r one two < <(dfs where "$V/large" -o json | jq -r '[.coded[0].shards[:2][].members[0].name] | join(" ")')
-stop "$one" "$two"; anew cmp "$L/large" v/large; start "$one" "$two"; soon whole
+touch -a "$V/large"; shards=$(dfs where "$V/large" -o json | jq .data); dfs tier move "$V/large" --erasure-coding
+is "$(dfs where "$V/large" -o json | jq .data)" "$shards"
+cp "$V/large" "$V/copy"; is "$(getfattr --absolute-names --only-values -n user.dfs.shared "$V/copy")" 0
+stop "$one" "$two"; anew cmp "$L/large" v/large
+fails '0 busy, 1 failed' dfs tier move "$V/copy" --to any --erasure-coding; start "$one" "$two"; soon whole
 
 cp large model
 for file in model "$V/written"; do

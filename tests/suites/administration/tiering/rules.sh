@@ -5,7 +5,7 @@
 . "$SCRIPTS/lib/tiers.sh"
 . "$SCRIPTS/lib/codes.sh"
 
-mkdir -p "$M/records/kept"; dfs policy set "$M/records" --class ssd
+mkdir "$M/records"; dfs policy set "$M/records" --class ssd; mkdir "$M/records/kept"
 for name in new old older kept/older; do write "records/$name" 3000000; done
 touch -d '40 days ago' "$M/records/old"; touch -d '400 days ago' "$M/records/older" "$M/records/kept/older"
 dfs tier add "$M/records" --to hdd --after 30d; dfs tier add "$M/records" --to any --erasure-coding --after 365d
@@ -16,6 +16,12 @@ began=$SECONDS; dfs tier run & cleared TIERING_STALLED
 soon is_in "$M/records/old" 'hdd replicas'; soon is_in "$M/records/older" 'any erasure-coded'; [ $((SECONDS - began)) -ge 4 ]
 is_in "$M/records/new" 'ssd replicas'; is_in "$M/records/kept/older" 'ssd replicas'
 soon says '2 of 4 files' dfs tier status
+
+write records/interrupted 9000000
+fails stopped timeout -s INT 5 dfs tier move "$M/records/interrupted" --to hdd --limit 1MiB
+dfs tier move "$M/records/interrupted" --to hdd
+fails 'class release' dfs class assign hdd storage-1; fails 'rules move' dfs class release ssd
+dfs tier remove "$M/records/kept"; dfs class release ssd; dfs class assign hdd storage-{1..3}; is_in "$M/records/new" 'any replicas'
 
 rename() { stop "$1"; sed -i "s/^machine = .*/machine = \"$2\"/" "$D/nodes/$1/node.toml"; start "$1"; }
 rename storage-6 m5; rename storage-7 m5; raised CLASS_SHORT; says 'needs 6 machines' dfs health

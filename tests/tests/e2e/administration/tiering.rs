@@ -1,4 +1,4 @@
-//! Classes, tiering and erasure coding on real processes. `machines` has them on seven machines.
+//! Classes, tiering and erasure coding on real processes.
 
 use dfs_tests::DevCluster;
 
@@ -23,4 +23,10 @@ fn cold_files_work_with_the_other_features() {
 #[ignore = "long: cargo xtask long tiering"]
 fn a_mover_carries_out_the_rules() {
     long_script(&seven_nodes(), "tiering/rules");
+}
+
+#[test]
+#[ignore = "long: cargo xtask long tiering"]
+fn cold_files_on_seven_machines_survive_losses_and_power_cuts() {
+    crate::machines::script("tiering.sh");
 }

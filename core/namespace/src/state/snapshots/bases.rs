@@ -151,6 +151,10 @@ impl<S: Store> Applier<'_, S> {
             }
             self.snapshots.to_mut().revise(&mut self.rows, snapshot)?;
         }
+        // A snapshot's state of a file that has moved since.
+        if data_ids::of_inode(&self.rows, new.source.original())?.is_some_and(|data| data != id.data) {
+            data_ids::note_former(&mut self.rows, id.data, new.source.original())?;
+        }
         let claim = store::encode(&CloneRow {
             volume: new.volume,
             since: now,
@@ -188,6 +192,7 @@ impl<S: Store> Applier<'_, S> {
                 if self.snapshots.to_mut().base_volumes.remove(&base).is_some() {
                     self.rows.delete(keys::base_volume(base));
                 }
+                data_ids::forget_former(&mut self.rows, base.data)?;
                 self.snapshots.to_mut().revise(&mut self.rows, base.snapshot)?;
             }
         }
@@ -232,11 +237,14 @@ impl<S: Store> State<S> {
     }
 
     /// Earlier states of the file count too, since shredding reaches them.
-    pub(super) fn clones_of(&self, inode: InodeId) -> OpResult<Vec<InodeId>> {
+    pub(in crate::state) fn clones_of(&self, inode: InodeId) -> OpResult<Vec<InodeId>> {
         let (row, inode) = (self.row_of(inode)?.ok_or(Refusal::Gone(inode))?, inode.original());
-        let saved = {
+        let (saved, former) = {
             let _cache = self.cache.read();
-            versions_of(&self.store, row.volume, inode..inode.next(), usize::MAX)?
+            (
+                versions_of(&self.store, row.volume, inode..inode.next(), usize::MAX)?,
+                data_ids::former(&self.store, inode)?,
+            )
         };
         let states = saved.iter().filter_map(|(.., row)| row.as_ref()).chain([&row]);
         let bases = states
@@ -247,7 +255,7 @@ impl<S: Store> State<S> {
         for data in bases
             .chain(own)
             .chain(row.data())
-            .chain(row.identity())
+            .chain(former)
             .collect::<BTreeSet<_>>()
         {
             let [from, to] = all_of(data).map(|base| keys::clone(base, InodeId(0)));
@@ -262,6 +270,11 @@ impl<S: Store> State<S> {
                 }
             }
             let _cache = self.cache.read();
+            if let Some(mover) = store::get(&self.store, &keys::former_owner(data))?
+                && data_ids::of_inode(&self.store, mover)?.is_some()
+            {
+                found.insert(mover);
+            }
             // After a move, old data belongs to a detached inode until its purge.
             if let Some(owner) = data_ids::owner(&self.store, data)?
                 && InodeRow::inspect(&self.store, owner, InodeRow::placement)? != Some(Placement::Detached)
