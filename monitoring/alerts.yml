@@ -114,22 +114,6 @@ groups:
         annotations:
           summary: "{{ $value }} chains lack a replica"
           description: "Next: start the node that is down. dfs resync status shows the repair."
-      - alert: DfsClassNearlyFull
-        expr: dfs_class_free_ratio < 0.15
-        for: 15m
-        labels:
-          severity: ticket
-        annotations:
-          summary: "A storage class has only {{ $value | humanizePercentage }} of its space free"
-          description: "Writes to it will fail, even if other classes have room. Next: dfs class list."
-      - alert: DfsTieringStalled
-        expr: dfs_tiering_stalled > 0
-        for: 2h
-        labels:
-          severity: ticket
-        annotations:
-          summary: "Files are not moved as the tiering rules say"
-          description: "Next: dfs tier status says whether a mover runs, and shows its last error."
       - alert: DfsDataLost
         expr: dfs_storage_damage_lost > 0
         labels:
@@ -247,6 +231,15 @@ groups:
           severity: page
         annotations:
           summary: "Something cannot be read or written"
+          description: "Next: dfs health detail."
+      - alert: DfsDegraded
+        # For findings without an alert of their own, such as CLASS_SHORT and TIERING_STALLED.
+        expr: dfs_health == 1
+        for: 2h
+        labels:
+          severity: ticket
+        annotations:
+          summary: "The cluster has been degraded for two hours"
           description: "Next: dfs health detail."
       - alert: DfsMachineDown
         expr: dfs_machines_down > 0

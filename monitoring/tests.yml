@@ -433,6 +433,22 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 25m
 
+  - name: degraded
+    interval: 1m
+    input_series:
+      - series: dfs_health{cluster="c", node="meta-1"}
+        values: 1x125 0x5
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 115m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 124m
+        exp_samples:
+          - labels: '{alertname="DfsDegraded"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 130m
+
   # A week of evaluations would take minutes, so this checks when the alert begins to wait.
   - name: upgrade
     interval: 1m

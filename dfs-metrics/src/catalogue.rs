@@ -317,10 +317,6 @@ singles! {
             "Chains with fewer replicas in sync than they should have. Only at the leader.";
         ChainsFailed = "dfs_chains_failed", None, Gauge, META,
             "Those of them that cannot be written at QUORUM, or whose erasure set cannot be read. Only at the leader.";
-        TieringStalled = "dfs_tiering_stalled", None, Gauge, META,
-            "1 if there are tiering rules, and no mover runs or its last pass has failed for some files. Only at the leader.";
-        ClassFreeRatio = "dfs_class_free_ratio", None, Gauge, META,
-            "The free part of the space for files in the fullest class that is in use. Only at the leader.";
         ChainsSyncing = "dfs_chains_syncing", None, Gauge, META,
             "Chains that copy to a member that is out of sync. Only at the leader.";
         ExpiringCertificates = "dfs_expiring_certificates", None, Gauge, META, "Certificates in use that have less than a third of their term left. Only at the leader.";

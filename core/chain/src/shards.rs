@@ -46,19 +46,17 @@ pub fn needs_shard(routing: &RoutingTable, chain: &ChainInfo, node: StorageId) -
 /// erasure set is named by its first chain.
 pub fn narrow_chains(routing: &RoutingTable) -> Vec<(ChainId, DomainKind)> {
     let (mut narrow, mut by_class) = (Vec::new(), BTreeMap::new());
-    for table in routing.tables.values() {
-        let class = routing.classes.tier_of(table.id).class;
+    for chain in routing.chains.values() {
+        let class = routing.tier_of(chain.id).class;
         let domains: &Domains = by_class
             .entry(class)
             .or_insert_with(|| Domains::of_class(routing, class));
-        for &id in &table.chains {
-            let kind = match id.shard() {
-                None => routing.chain(id).and_then(|chain| domains.lacks(chain)),
-                Some((set, 0)) => doubled(routing, domains, set),
-                Some(_) => None,
-            };
-            narrow.extend(kind.map(|kind| (id, kind)));
-        }
+        let kind = match chain.id.shard() {
+            None => domains.lacks(chain),
+            Some((set, 0)) => doubled(routing, domains, set),
+            Some(_) => None,
+        };
+        narrow.extend(kind.map(|kind| (chain.id, kind)));
     }
     narrow
 }

@@ -636,7 +636,7 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
     ),
     entry(
         HealthCode::TieringStalled,
-        Health::Ok,
+        Health::Degraded,
         "Files are not moved as the tiering rules say",
         [
             "There are rules, and no mover has reported for a minute, or its last pass could not move some files.",

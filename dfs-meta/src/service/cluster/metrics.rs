@@ -139,14 +139,6 @@ fn read_cluster(shared: &Shared, engine: &ConsensusStatus, readings: &mut Readin
     readings.set(Reading::ChainsFailed, failed.count() as f64);
     readings.set(Reading::ChainsSyncing, syncing.count() as f64);
 
-    let stalled = shared.tiering_problem().is_ok_and(|problem| problem.is_some());
-    readings.set(Reading::TieringStalled, u8::from(stalled).into());
-    let usage = shared.usage.borrow().clone();
-    let free = usage
-        .values()
-        .filter(|it| it.total_bytes > 0)
-        .map(|it| it.free_bytes as f64 / it.total_bytes as f64);
-    readings.set(Reading::ClassFreeRatio, free.fold(1.0, f64::min));
     let counts = shared.state.counts();
     let expiring = shared.expiring.lock().list(shared.clock.command_time());
     readings.set(Reading::ExpiringCertificates, expiring.len() as f64);

@@ -107,7 +107,7 @@ fn every_change_wins_against_a_swap() {
     let changes: [fn(&mut Bench, InodeId); 5] = [
         |bench, inode| write(bench, inode, LENGTH).unwrap(),
         |bench, inode| {
-            drop(
+            drop(;
                 bench
                     .change(NamespaceOp::Place {
                         inode,
