@@ -328,7 +328,7 @@ impl RoutingTable {
 
     /// The table of a new file in a directory with this class. Inodes can bring a class from
     /// another cluster, so one without a table counts as none.
-    pub fn table_for_new(&self, class: Option<crate::ClassName>) -> Option<ChainTableId> {
+    pub fn table_for_new(&self, class: Option<crate::class::ClassName>) -> Option<ChainTableId> {
         self.table_for(Tier::replicas(class)).or(self.default_table)
     }
 

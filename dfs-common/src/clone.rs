@@ -48,15 +48,6 @@ impl BaseId {
     pub const fn is_cold(self) -> bool {
         self.snapshot.0 == 0
     }
-
-    /// How reads and capabilities name its blocks. Shards never change, so they need no snapshot.
-    pub const fn slot(self) -> Option<crate::SnapshotSlot> {
-        if self.is_cold() {
-            None
-        } else {
-            Some(self.snapshot.slot())
-        }
-    }
 }
 
 /// Whether a file may have ranges that were never written.

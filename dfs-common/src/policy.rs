@@ -58,8 +58,7 @@ impl FromStr for ConflictPolicy {
 }
 
 /// Levels and conflict policy of a file.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[serde(from = "stored::StoredPolicy", into = "stored::StoredPolicy")]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct Policy {
     pub read: Level,
     pub write: Level,
@@ -71,8 +70,7 @@ pub struct Policy {
 }
 
 /// The fields of a policy to set. The others stay as they are.
-#[derive(Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(from = "stored::StoredChange", into = "stored::StoredChange")]
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
 pub struct PolicyChange {
     pub read: Option<Level>,
     pub write: Option<Level>,
@@ -147,15 +145,6 @@ impl Policy {
             trash: change.trash.unwrap_or(self.trash),
             class: change.class.unwrap_or(self.class),
         }
-    }
-
-    /// What a new inode of this kind inherits. A file's layout tells its class.
-    #[must_use]
-    pub fn for_new(self, kind: crate::wire::namespace::FileKind) -> Self {
-        let class = self
-            .class
-            .filter(|_| kind == crate::wire::namespace::FileKind::Directory);
-        Self { class, ..self }
     }
 
     /// The profile with these levels, if there is one.

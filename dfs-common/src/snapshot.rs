@@ -290,6 +290,17 @@ impl LiveSnapshots {
     }
 }
 
+impl BaseId {
+    /// How reads and capabilities name its blocks. Shards never change, so they need no snapshot.
+    pub const fn slot(self) -> Option<SnapshotSlot> {
+        if self.is_cold() {
+            None
+        } else {
+            Some(self.snapshot.slot())
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

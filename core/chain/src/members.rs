@@ -58,7 +58,7 @@ pub(super) fn rotate(chain: &ChainInfo, members: &mut [ChainMember], events: &[C
 }
 
 /// Whether a member may leave: enough others must serve, and the first of them must have everything
-/// acknowledged at QUORUM. A shard chain may always lose one of several members that is not in sync.
+/// acknowledged at QUORUM. A shard chain may always lose a surplus member that is not in sync.
 pub(super) fn may_leave(
     (chain, members): (ChainId, &[ChainMember]),
     node: StorageId,

@@ -163,7 +163,7 @@ pub fn class_node(routing: &mut RoutingTable, node: StorageId, class: ClassName)
     Ok(true)
 }
 
-/// Lets the data of a class use all disks, so that its own can go. Returns whether the table changed.
+/// Lets the data of a class use all disks. Returns whether the table changed.
 pub fn release_class(routing: &mut RoutingTable, class: ClassName) -> Result<bool> {
     let Classes { nodes, tables } = &mut routing.classes;
     if !tables.values().any(|it| it.class == Some(class)) {

@@ -82,7 +82,7 @@ impl Fetched {
     pub(crate) fn whole() -> Self {
         Self {
             is_exact: false,
-            ..Self::exactly(0..crate::SHARD_BLOCKS_MAX)
+            ..Self::exactly(0..crate::geometry::SHARD_BLOCKS_MAX)
         }
     }
 

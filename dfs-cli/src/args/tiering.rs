@@ -14,7 +14,7 @@ pub(crate) enum ClassVerb {
     List(ShowArgs),
     /// Give disks a class. The data of their old class moves to its other disks
     Assign(Action<ClassAssignment>),
-    /// Let the files of a class spread over all disks, so that its last disks can be drained or reassigned
+    /// Let the files of a class use all disks, so that its last ones can be drained or reassigned
     Release(Action<ClassRelease>),
 }
 

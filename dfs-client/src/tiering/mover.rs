@@ -75,16 +75,16 @@ pub struct Mover {
     copied_bytes: Arc<AtomicU64>,
 }
 
-/// A file that is marked as leaving. Its copy, or after the swap its old data, is purged when this is
-/// dropped.
+/// A file that is marked as leaving. Its copy, or after the swap its old data, is purged when this
+/// is dropped.
 struct Begun {
     copy: Arc<FileCopy>,
     extents: Extents,
     scheme: Scheme,
     /// The file's `change` with the mark.
     change: u64,
-    /// A swap was sent that may still take effect, and it must not find its copy purged. So the copy
-    /// stays until the session ends, which also ends the swap.
+    /// A swap was sent that may still take effect, and it must not find its copy purged. So the
+    /// copy stays until the session ends, which also ends the swap.
     is_undecided: AtomicBool,
 }
 
@@ -203,7 +203,7 @@ impl Mover {
             let routing = mount.chunks.routing().current();
             let mut members = routing.chain(chain).into_iter().flat_map(|it| &it.members);
             let is_away = members.any(|it| it.state != MemberState::Serving && it.complete_until > Epoch(0));
-            // A mount's options may choose ONE, and a policy that keeps conflicts counts on those writes.
+            // A mount's options may choose ONE, and a policy may keep such writes as conflicts.
             let keeps_lone_writes =
                 source.policy.write == Level::One || source.policy.conflict != ConflictPolicy::LastWriteWins;
             if is_away && keeps_lone_writes && routing.write_floor.is_none_or(|floor| floor == Level::One) {

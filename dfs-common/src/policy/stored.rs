@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{ConflictPolicy, Policy, PolicyChange};
 use crate::class::ClassName;
@@ -40,7 +40,7 @@ impl<T> Conflict<T> {
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename = "Policy")]
-pub(super) struct StoredPolicy {
+struct StoredPolicy {
     read: Level,
     write: Level,
     conflict: Conflict<(ConflictPolicy, ClassName)>,
@@ -79,7 +79,7 @@ type ClassedChange = (Option<ConflictPolicy>, Option<ClassName>);
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename = "PolicyChange")]
-pub(super) struct StoredChange {
+struct StoredChange {
     read: Option<Level>,
     write: Option<Level>,
     conflict: Option<Conflict<ClassedChange>>,
@@ -134,3 +134,27 @@ macro_rules! debug_with_optional_class {
 }
 
 debug_with_optional_class!(Policy, PolicyChange);
+
+impl Serialize for Policy {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        StoredPolicy::from(*self).serialize(to)
+    }
+}
+
+impl<'de> Deserialize<'de> for Policy {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        StoredPolicy::deserialize(from).map(Self::from)
+    }
+}
+
+impl Serialize for PolicyChange {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        StoredChange::from(*self).serialize(to)
+    }
+}
+
+impl<'de> Deserialize<'de> for PolicyChange {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        StoredChange::deserialize(from).map(Self::from)
+    }
+}

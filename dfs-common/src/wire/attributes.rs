@@ -110,3 +110,12 @@ impl From<&Attributes> for InodeVersion {
         }
     }
 }
+
+impl Policy {
+    /// What a new inode of this kind inherits. A file's layout tells its class.
+    #[must_use]
+    pub fn for_new(self, kind: FileKind) -> Self {
+        let class = self.class.filter(|_| kind == FileKind::Directory);
+        Self { class, ..self }
+    }
+}

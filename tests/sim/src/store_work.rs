@@ -99,7 +99,7 @@ impl World {
                 if !chunks.is_empty() {
                     self.fired(Kind::Forgotten);
                     chunks.iter().for_each(|&tombstone| self.watch_forgetting(tombstone));
-                    // A survey that overlaps a purge may store a shard again, and a later one drops it.
+                    // A survey beside a purge may store a shard again. A later one drops it.
                     let is_forgotten = |chunk| chain.is_shard() && chunks.iter().any(|it| it.0 == chunk);
                     self.watch.versions.retain(|&(chunk, _), _| !is_forgotten(chunk));
                     self.forgotten.extend(chunks.iter().map(|&(chunk, _)| chunk));

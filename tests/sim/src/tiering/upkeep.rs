@@ -98,8 +98,8 @@ impl World {
         idle.filter_map(|(_, session)| *session).collect()
     }
 
-    /// Whether a replicated chain waits for the disk that is lost. That happens if it fails just after
-    /// another complete member has left (docs/reference/limits.md). I15 tells whether data is lost.
+    /// Whether a replicated chain waits for the disk that is lost. That happens if it fails just
+    /// after another complete member has left (docs/reference/limits.md). I15 tells what is lost.
     fn awaited_victim(&self) -> Option<StorageId> {
         let (node, table) = (self.nodes[self.schedule.character.victim?].id, self.group.decided());
         let waits = |it: &ChainInfo| it.head().is_none() && it.state_of(node) == Some(MemberState::LastServer);

@@ -107,14 +107,14 @@ fn every_change_wins_against_a_swap() {
     let changes: [fn(&mut Bench, InodeId); 5] = [
         |bench, inode| write(bench, inode, LENGTH).unwrap(),
         |bench, inode| {
-            drop(;
+            drop(
                 bench
                     .change(NamespaceOp::Place {
                         inode,
                         placement: Placement::Chains,
                     })
                     .unwrap(),
-            )
+            );
         },
         |bench, inode| {
             let kind = CutKind::Hole { start: 0, end: 1 };
