@@ -377,6 +377,10 @@ fn deeds(random: &mut Random, steps: &mut Vec<Step>) {
         add(at_ms, What::File { file, deed });
         at_ms += random.between(1, gap_ms);
     }
+    for _ in 0..2 {
+        let pick = random.below(100) as usize;
+        add(random.between(1_000, STORM_MS), What::LoseShard { pick });
+    }
     if random.chance(30) {
         let (node, ms) = (random.below(TIERING_NODES as u64) as usize, random.between(300, 4_000));
         add(random.between(1_000, STORM_MS - 2_000), What::Drain { node, ms });

@@ -201,6 +201,7 @@ impl World {
                 self.client(client);
             }
             What::File { file, deed } => self.begin_deed(file, deed),
+            What::LoseShard { pick } => self.lose_shard(pick),
             What::Drain { node, ms } => self.drain(node, ms),
             What::Name { namer } => {
                 self.namers[namer].wanted += 1;

@@ -77,6 +77,7 @@ pub enum Kind {
     /// The rest occur only with tiering.
     Drain,
     MoverCrash,
+    LostShard,
     Encoded,
     Replicated,
     SwapRefused,
@@ -140,6 +141,7 @@ impl Kind {
         Self::CondemnedInARow,
         Self::Drain,
         Self::MoverCrash,
+        Self::LostShard,
         Self::Encoded,
         Self::Replicated,
         Self::SwapRefused,
@@ -358,6 +360,10 @@ pub enum What {
     File {
         file: usize,
         deed: Deed,
+    },
+    /// The victim's disk loses one of its shards unnoticed.
+    LoseShard {
+        pick: usize,
     },
     /// The drain is cancelled after this time.
     Drain {

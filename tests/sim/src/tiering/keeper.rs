@@ -19,6 +19,29 @@ use crate::world::World;
 const LOOK_MS: u64 = 250;
 
 impl World {
+    pub(crate) fn lose_shard(&mut self, pick: usize) {
+        let Some(store) = self.schedule.character.victim.and_then(|at| self.nodes[at].store()) else {
+            return;
+        };
+        let table = self.group.decided();
+        let of_chain = |chain| {
+            store
+                .list(chain, None, usize::MAX)
+                .into_iter()
+                .map(move |(chunk, _)| (chain, chunk))
+        };
+        let alone = table.shard_chains().filter(|it| it.members.len() == 1);
+        let shards: Vec<_> = alone
+            .flat_map(|it| of_chain(it.id))
+            .filter(|it| !store.is_removed(it.1))
+            .collect();
+        if let Some(&(chain, chunk)) = shards.iter().cycle().nth(pick)
+            && store.drop_chunk(chain, chunk).is_ok()
+        {
+            self.fired(Kind::LostShard);
+        }
+    }
+
     pub(crate) fn keep_shards(&mut self, at: usize) {
         let (driver, node) = (self.nodes[at].driver.clone().unwrap(), self.nodes[at].id);
         self.spawn(at, async move |port| {
