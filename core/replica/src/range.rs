@@ -110,7 +110,8 @@ impl ReplicaCore {
                 chunk,
                 id: RequestId::SYSTEM,
                 level: Level::One,
-                sync: false,
+                // No survey would drop six shards that a power cut has brought back.
+                sync: self.chain.is_shard(),
                 uncut_since: None,
                 cut,
                 mutation: Mutation::Remove,

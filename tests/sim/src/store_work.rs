@@ -100,8 +100,10 @@ impl World {
                     self.fired(Kind::Forgotten);
                     chunks.iter().for_each(|&tombstone| self.watch_forgetting(tombstone));
                     // A survey beside a purge may store a shard again. A later one drops it.
-                    let is_forgotten = |chunk| chain.is_shard() && chunks.iter().any(|it| it.0 == chunk);
-                    self.watch.versions.retain(|&(chunk, _), _| !is_forgotten(chunk));
+                    chunks
+                        .iter()
+                        .filter(|_| chain.is_shard())
+                        .for_each(|it| self.watch.forget(it.0));
                     self.forgotten.extend(chunks.iter().map(|&(chunk, _)| chunk));
                 }
                 execute(self, work)?

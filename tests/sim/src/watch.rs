@@ -81,6 +81,13 @@ pub(crate) struct Watch {
 }
 
 impl Watch {
+    /// For a shard that its only member no longer has, and whose versions begin anew.
+    pub(crate) fn forget(&mut self, chunk: ChunkId) {
+        self.versions.retain(|key, _| key.0 != chunk);
+        self.contents.retain(|key, _| key.0 != chunk);
+        self.cuts.retain(|key, _| key.0 != chunk);
+    }
+
     pub(crate) fn begin(
         &mut self,
         who: u64,

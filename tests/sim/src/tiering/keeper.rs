@@ -38,6 +38,7 @@ impl World {
         if let Some(&(chain, chunk)) = shards.iter().cycle().nth(pick)
             && store.drop_chunk(chain, chunk).is_ok()
         {
+            self.watch.forget(chunk);
             self.fired(Kind::LostShard);
         }
     }
