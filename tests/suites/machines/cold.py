@@ -53,6 +53,10 @@ def rot(directory: Path) -> None:
                     os.pwrite(file.fileno(), bytes([found[0] ^ 16]), at)
 
 
+def shut_down(directory: Path) -> None:
+    fcntl.ioctl(os.open(directory, os.O_RDONLY), *SHUT_DOWN)
+
+
 def count(metric: str) -> None:
     with urllib.request.urlopen("http://127.0.0.1:9100/metrics", timeout=30) as answer:
         lines = answer.read().decode().splitlines()
@@ -60,16 +64,10 @@ def count(metric: str) -> None:
 
 
 if __name__ == "__main__":
-    match sys.argv[1:]:
-        case ["write", directory, mebibytes]:
-            write(Path(directory), int(mebibytes))
-        case ["check", directory]:
-            check(Path(directory))
-        case ["rot", directory]:
-            rot(Path(directory))
-        case ["shut-down", directory]:
-            fcntl.ioctl(os.open(directory, os.O_RDONLY), *SHUT_DOWN)
-        case ["count", metric]:
-            count(metric)
-        case _:
-            sys.exit(__doc__)
+    step, subject, *more = sys.argv[1:]
+    if step == "write":
+        write(Path(subject), int(more[0]))
+    elif step == "count":
+        count(subject)
+    else:
+        {"check": check, "rot": rot, "shut-down": shut_down}[step](Path(subject))
