@@ -6,7 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use dfs_tests::DevCluster;
-use dfs_tests::process::dfs_binary;
+use dfs_tests::process::{Running, dfs_binary};
 
 use crate::administration::script;
 
@@ -60,12 +60,11 @@ fn random_programs_pass_while_files_move_between_tiers() {
     script(&cluster, "kernel/tiers");
     let mounts = [cluster.mount.clone(), cluster.mount_again(), cluster.mount_again()];
     cluster.open_to_all();
-    let mut mover = Command::new(dfs_binary());
-    let mut mover = mover
-        .args(["tier", "run"])
-        .env("DFS_CLUSTER", cluster.config())
-        .spawn()
-        .unwrap();
+    let _mover = Running::start(
+        Command::new(dfs_binary())
+            .args(["tier", "run"])
+            .env("DFS_CLUSTER", cluster.config()),
+    );
     let passes = ["plain", "volume"].map(|directory| {
         let mut command = programs(&cluster, &mounts, directory, 3_000_001, seconds / 2);
         command
@@ -75,8 +74,6 @@ fn random_programs_pass_while_files_move_between_tiers() {
             .unwrap()
             .success()
     });
-    mover.kill().unwrap();
-    mover.wait().unwrap();
     assert_eq!(passes, [true; 2]);
 }
 
