@@ -40,6 +40,7 @@ SUBJECTS |= {"host": {"name": "pc"}, "service": {"name": "robot"}, "cert": {"nam
 SUBJECTS |= {subject: {"path": "/v/file"} for subject in ("acl", "lock", "where", "verify")}
 SUBJECTS |= {"chain": {"id": 1}, "conflicts": {"id": 1, "keep": "both"}, "compliance": {"since": "1h"}}
 SUBJECTS |= {"backup": {"target": "/restored"}}
+SUBJECTS |= {"class": {"class": "hdd", "names": ["storage-1"]}, "tier": {"to": "any", "after": "30d", "rate": "9M"}}
 MORE = {
     "host/add": {"uids": ["1000-1999:201000"]},
     "keys/rotate": {"volume": "/v"},
@@ -52,6 +53,7 @@ MORE = {
     "snapshot/remove": {"name": "other"},
     "snapshot/restore": {"name": "some", "to": "/copy"},
     "snapshot/schedule": {"keep": "daily=1"},
+    "tier/move": {"replicas": True},
     "user/passphrase": {"passphrase": PASSPHRASE},
     "user/subject": {"subject": "some"},
     "volume/remove": {"path": "/gone"},

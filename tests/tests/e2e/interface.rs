@@ -13,7 +13,7 @@ use dfs_tests::{DevCluster, Finished, run, step};
 use serde_json::Value;
 
 /// Verbs and their arguments, for a healthy cluster that `fill.sh` has filled.
-const HEALTHY: [(&str, &str); 76] = [
+const HEALTHY: [(&str, &str); 81] = [
     ("acl check", "--as alice mnt/project/plan"),
     ("acl explain", "--as alice mnt/project/plan"),
     ("acl get", "mnt/project/plan"),
@@ -31,6 +31,7 @@ const HEALTHY: [(&str, &str); 76] = [
     ("chain list", ""),
     ("chain show", "1"),
     ("chain watch", "--once"),
+    ("class list", ""),
     ("clone", "mnt/project/plan mnt/project/clone-$RANDOM$$"),
     ("compliance report", "--since 1h"),
     ("dev ps", "--data data"),
@@ -79,6 +80,10 @@ const HEALTHY: [(&str, &str); 76] = [
     ("snapshot diff", "mnt/project first"),
     ("snapshot list", ""),
     ("snapshot restore", "mnt/project/plan --name first --no-snapshot"),
+    ("tier apply", ""),
+    ("tier list", ""),
+    ("tier move", "mnt/files/text --replicas"),
+    ("tier status", ""),
     ("token list", ""),
     ("top", "--once"),
     ("trash list", "mnt"),
@@ -203,7 +208,9 @@ fn json_has_the_fields_of_every_release() {
     ok("dfs machine add");
     ok("printf 'name\\ndora\\nno name!\\n' > users.csv");
     ok("mkdir mnt/gone; dfs removal start mnt/gone --wait");
+    ok("mkdir mnt/old; dfs tier add mnt/old --to any --after 30d");
     HEALTHY.into_iter().for_each(check);
+    ok("dfs tier remove mnt/old");
     check_json("token inspect", || ok("dfs token inspect kept/valid.token"));
     check_json("token keys", || ok("dfs token keys"));
     let codes = ok("dfs health list -o json | jq -r .[].code").stdout;

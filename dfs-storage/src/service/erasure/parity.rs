@@ -57,7 +57,10 @@ pub(in crate::service) async fn mend(node: &Arc<Node>, stored: ChunkId) -> Optio
     let chain = chain_of(node, stored).filter(|chain| chain.is_shard())?;
     let outcome = mend_shard(node, chain, stored).await;
     if outcome.is_err() && is_purged(node, stored).await {
-        return Some(Ok(DamageOutcome::Replaced));
+        // A resync could never copy it, and no survey drops it until the resync is over.
+        let is_damaged = !blocking(usize::MAX, || node.store.bad_blocks(stored)).is_ok_and(|bad| bad.is_empty());
+        let dropped = is_damaged.then(|| blocking(usize::MAX, || node.store.drop_chunk(chain, stored)));
+        return Some(dropped.transpose().map(|_| DamageOutcome::Replaced));
     }
     Some(outcome)
 }

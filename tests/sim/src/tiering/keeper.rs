@@ -114,6 +114,9 @@ impl Seated<'_> {
             {
                 let payload = dfs_shard::rebuild(&Siblings(self, coded_id(stored)), self.seat.shard).await;
                 if payload.is_err() && self.owners(vec![stored.data]).await? == [None] {
+                    store.drop_chunk(self.seat.chain, stored)?;
+                    self.port.with(move |world| world.watch.forget(stored)).await;
+                    self.repaired(coded_id(stored), Kind::StrayShardRemoved).await;
                     continue;
                 }
                 let payload = payload?;

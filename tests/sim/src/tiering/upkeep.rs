@@ -33,6 +33,9 @@ pub(super) fn classed() -> Tier {
 
 const PURGE_MS: u64 = 250;
 
+/// Rounds of the purge after which a disk counts as lost for good.
+const GIVEN_UP_AFTER: u32 = 30;
+
 impl World {
     pub(crate) fn begin_tiering(&mut self) {
         self.spawn(GROUP, async |port| {
@@ -48,12 +51,14 @@ impl World {
             .await;
             make_tables(&port).await;
             port.with(|world| world.files.is_ready = true).await;
-            let mount = Mount::new(port).await;
+            let (mount, mut waits) = (Mount::new(port).await, 0);
             loop {
                 mount.port.sleep(PURGE_MS).await;
                 end_sessions(&mount.port).await;
                 let _ = purge(&mount).await;
-                if let Some(node) = mount.port.with(|world| world.awaited_victim()).await {
+                let awaited = mount.port.with(|world| world.awaited_victim()).await;
+                waits = awaited.map_or(0, |_| waits + 1);
+                if let Some(node) = awaited.filter(|_| waits > GIVEN_UP_AFTER) {
                     let action = NodeAction::AcceptDataLoss;
                     mount.port.propose(CommandKind::Administer { node, action }).await;
                     mount.port.with(|world| world.fired(Kind::LossAccepted)).await;
@@ -83,6 +88,9 @@ impl World {
             return None;
         }
         let orphans = self.group.witness.orphan_numbers(None, usize::MAX).unwrap();
+        if let Some(chain) = self.group.decided().shard_chains().find(|it| it.members.len() > 1) {
+            return Some(format!("a shard chain is still moving: {chain:?}"));
+        }
         let is_busy = !self.files.is_ready || self.files.busy.keys().any(|task| self.tasks.contains_key(task));
         (is_busy || !orphans.is_empty() || self.group.witness.has_bases() || !self.files.unscrubbed.is_empty())
             .then(|| format!("files are in use, or {orphans:?} are not purged: {:?}", self.files))
@@ -103,7 +111,7 @@ impl World {
     fn awaited_victim(&self) -> Option<StorageId> {
         let (node, table) = (self.nodes[self.schedule.character.victim?].id, self.group.decided());
         let waits = |it: &ChainInfo| it.head().is_none() && it.state_of(node) == Some(MemberState::LastServer);
-        (self.calm && table.nodes.get(&node)?.alive && table.replicated().any(waits)).then_some(node)
+        (self.calm && table.replicated().any(waits)).then_some(node)
     }
 
     /// The orphans that no mover may have open.
