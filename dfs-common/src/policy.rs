@@ -69,14 +69,14 @@ pub struct Policy {
     pub class: Option<ClassName>,
 }
 
-/// The fields of a policy to set. The others stay as they are.
-#[derive(Clone, Copy, PartialEq, Eq, Default)]
+/// The fields of a policy to set. The others stay as they are. The class has an operation of its
+/// own, since programs name all these fields.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct PolicyChange {
     pub read: Option<Level>,
     pub write: Option<Level>,
     pub conflict: Option<ConflictPolicy>,
     pub trash: Option<TrashTime>,
-    pub class: Option<Option<ClassName>>,
 }
 
 /// Combinations of levels, named after their use.
@@ -143,7 +143,7 @@ impl Policy {
             write: change.write.unwrap_or(self.write),
             conflict: change.conflict.unwrap_or(self.conflict),
             trash: change.trash.unwrap_or(self.trash),
-            class: change.class.unwrap_or(self.class),
+            class: self.class,
         }
     }
 
@@ -196,7 +196,7 @@ impl PolicyChange {
             Attribute::Write => change.write = Some(value.parse()?),
             Attribute::Conflict => change.conflict = Some(value.parse()?),
             Attribute::Trash => change.trash = Some(value.parse()?),
-            Attribute::Class => change.class = Some(ClassName::or_any(value)?),
+            Attribute::Class => return Err(Refusal::invalid(name).into()),
             Attribute::Profile => change = value.parse::<Profile>()?.into(),
         }
         Ok(change)
@@ -215,7 +215,7 @@ impl PolicyChange {
             Attribute::Write => change.write = Some(default.write),
             Attribute::Conflict => change.conflict = Some(default.conflict),
             Attribute::Trash => change.trash = Some(default.trash),
-            Attribute::Class => change.class = Some(None),
+            Attribute::Class => return Err(Refusal::absent(name).into()),
             Attribute::Profile => (change.read, change.write) = (Some(default.read), Some(default.write)),
         }
         Ok(change)

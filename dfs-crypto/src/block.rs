@@ -61,9 +61,14 @@ impl BlockCipher {
         })
     }
 
-    /// The key of `base`, which only this file's key opens. `stored` is the data id under which the
-    /// base lies. If its file has moved, its seals are bound to another, which follows the key.
-    pub fn wrap_base(&self, base: &Self, stored: DataId) -> Result<WrappedKey> {
+    /// The key of `base`, which only this file's key opens.
+    pub fn wrap_base(&self, base: &Self) -> Result<WrappedKey> {
+        self.wrap_base_at(base, base.binding.data)
+    }
+
+    /// The same for a base that lies under the data id `stored`. If its file has moved, its seals
+    /// are bound to another, which follows the key.
+    pub fn wrap_base_at(&self, base: &Self, stored: DataId) -> Result<WrappedKey> {
         let mut wrapped = self.key.base_kek().wrap(self.library, base.binding, 0, &base.key)?;
         if base.binding.data != stored {
             wrapped.bytes.extend(base.binding.data.to_bytes());

@@ -128,7 +128,7 @@ fn action(op: &NamespaceOp) -> (&'static str, bool) {
         | NamespaceOp::CommitWrite { .. } => ("write", false),
         NamespaceOp::SetXattr { name, .. } => ("set-xattr", grants(name)),
         NamespaceOp::RemoveXattr { name, .. } => ("remove-xattr", grants(name)),
-        NamespaceOp::SetPolicy { .. } => ("set-policy", true),
+        NamespaceOp::SetPolicy { .. } | NamespaceOp::SetClass { .. } => ("set-policy", true),
         NamespaceOp::SetAccess { .. } => ("set-access", true),
         NamespaceOp::Lock { .. }
         | NamespaceOp::Unlock { .. }
@@ -151,6 +151,7 @@ fn detail(op: &NamespaceOp, answer: &Result<NamespaceChange, Error>) -> Cow<'sta
             String::from_utf8_lossy(name).into_owned().into()
         }
         NamespaceOp::SetPolicy { change, .. } => of_policy(change).into(),
+        NamespaceOp::SetClass { class, .. } => format!("class {}", dfs_common::ClassName::text_of(*class)).into(),
         NamespaceOp::SetAccess { access, .. } => match access {
             SetAccess::Own(list) => list.to_string().into(),
             SetAccess::Inherit(from) | SetAccess::Adopt { from, .. } => format!("like inode {from}").into(),
@@ -184,9 +185,6 @@ fn of_policy(change: &PolicyChange) -> String {
         change.write.map(|level| format!("write {level}")),
         change.conflict.map(|policy| format!("conflict {policy}")),
         change.trash.map(|time| format!("trash {time}")),
-        change
-            .class
-            .map(|class| format!("class {}", dfs_common::ClassName::text_of(class))),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }

@@ -115,9 +115,11 @@ impl Destination {
                 write: Some(policy.write),
                 conflict: Some(policy.conflict),
                 trash: Some(policy.trash),
-                class: (policy.class != present.class).then_some(policy.class),
             };
             self.cluster.client.set_policy(ROOT, inode, change).await?;
+            if policy.class != present.class {
+                self.cluster.client.set_class(ROOT, inode, policy.class).await?;
+            }
         }
         Ok(())
     }

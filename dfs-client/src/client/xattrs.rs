@@ -2,10 +2,11 @@
 
 use dfs_common::access::ACCESS_ATTRIBUTE;
 use dfs_common::grants::{GRANTS_ATTRIBUTE, Grants, REVOKE};
+use dfs_common::policy::CLASS_ATTRIBUTE;
 use dfs_common::wire::namespace::{
     AccessAnswer, Caller, NamespaceAnswer, NamespaceOp, NamespaceRead, SetAccess, XattrMode,
 };
-use dfs_common::{ErrorCode, InodeId, PolicyChange, Result};
+use dfs_common::{ClassName, ErrorCode, InodeId, PolicyChange, Result};
 
 use super::Client;
 use crate::leader::mismatch;
@@ -80,11 +81,14 @@ impl Client {
                 .await
                 .map(drop);
         }
-        if is_policy(name) {
-            let change = PolicyChange::of_attribute(name, value)?;
-            if let Some(class @ Some(_)) = change.class {
+        if name == CLASS_ATTRIBUTE.as_bytes() {
+            let class = ClassName::or_any(String::from_utf8_lossy(value).trim_end_matches('\0'))?;
+            if class.is_some() {
                 self.use_tier(dfs_common::Tier::replicas(class)).await?;
             }
+            return self.set_class(caller, inode, class).await;
+        } else if is_policy(name) {
+            let change = PolicyChange::of_attribute(name, value)?;
             return self.set_policy(caller, inode, change).await;
         }
         let op = NamespaceOp::SetXattr {
@@ -123,7 +127,9 @@ impl Client {
     }
 
     pub async fn remove_xattr(&self, caller: Caller, inode: InodeId, name: &[u8]) -> Result<()> {
-        if is_policy(name) {
+        if name == CLASS_ATTRIBUTE.as_bytes() {
+            return self.set_class(caller, inode, None).await;
+        } else if is_policy(name) {
             let change = PolicyChange::of_removal(name)?;
             return self.set_policy(caller, inode, change).await;
         }
@@ -139,6 +145,13 @@ impl Client {
         self.change(caller, NamespaceOp::SetPolicy { inode, change })
             .await
             .map(|_| ())
+    }
+
+    /// Names the class of a directory's new files. `None`, or a class that the cluster lacks, means
+    /// all disks.
+    pub async fn set_class(&self, caller: Caller, inode: InodeId, class: Option<ClassName>) -> Result<()> {
+        let changed = self.change(caller, NamespaceOp::SetClass { inode, class }).await;
+        changed.map(drop).map_err(crate::admin::tiering::explained)
     }
 }
 

@@ -98,7 +98,7 @@ impl Mount {
             };
             let share = Share {
                 base,
-                key: target.cipher.wrap_base(&source.cipher, base.data)?,
+                key: target.cipher.wrap_base_at(&source.cipher, base.data)?,
                 range: range.clone(),
                 cut,
                 mtime: self.session.file_clock.now(),

@@ -32,6 +32,8 @@ pub(super) fn describe(op: &NamespaceOp) -> String {
         NamespaceOp::ReturnLocks { inode, .. } => format!("return of the locks of inode {inode}"),
         NamespaceOp::Restore { id, name, .. } => format!("restoration of inode {} as {name:?}", id.inode),
         NamespaceOp::SetAccess { inode, .. } => format!("change of the access list of inode {inode}"),
-        NamespaceOp::SetPolicy { inode, .. } => format!("change of the policy of inode {inode}"),
+        NamespaceOp::SetPolicy { inode, .. } | NamespaceOp::SetClass { inode, .. } => {
+            format!("change of the policy of inode {inode}")
+        }
     }
 }

@@ -334,6 +334,7 @@ impl HoldTable {
             | NamespaceOp::SetAccess { inode, .. }
             | NamespaceOp::Share { inode, .. } | NamespaceOp::Place { inode, .. }
             | NamespaceOp::Move { inode, .. }
+            | NamespaceOp::SetClass { inode, .. }
             | NamespaceOp::SetPolicy { inode, .. } => self.drop_inode(*inode),
             NamespaceOp::Restore { id, .. } => self.drop_inode(id.inode),
             NamespaceOp::Create { .. }

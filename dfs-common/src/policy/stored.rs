@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{ConflictPolicy, Policy, PolicyChange};
+use super::{ConflictPolicy, Policy};
 use crate::class::ClassName;
 use crate::level::Level;
 use crate::trash::TrashTime;
@@ -75,65 +75,20 @@ impl From<StoredPolicy> for Policy {
     }
 }
 
-type ClassedChange = (Option<ConflictPolicy>, Option<ClassName>);
-
-#[derive(Serialize, Deserialize)]
-#[serde(rename = "PolicyChange")]
-struct StoredChange {
-    read: Option<Level>,
-    write: Option<Level>,
-    conflict: Option<Conflict<ClassedChange>>,
-    trash: Option<TrashTime>,
-}
-
-impl From<PolicyChange> for StoredChange {
-    fn from(it: PolicyChange) -> Self {
-        let classed = it.class.map(|class| Conflict::Classed((it.conflict, class)));
-        Self {
-            read: it.read,
-            write: it.write,
-            conflict: classed.or(it.conflict.map(Conflict::of)),
-            trash: it.trash,
+impl fmt::Debug for Policy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut fields = f.debug_struct("Policy");
+        fields
+            .field("read", &self.read)
+            .field("write", &self.write)
+            .field("conflict", &self.conflict)
+            .field("trash", &self.trash);
+        if let Some(class) = &self.class {
+            fields.field("class", class);
         }
+        fields.finish()
     }
 }
-
-impl From<StoredChange> for PolicyChange {
-    fn from(it: StoredChange) -> Self {
-        let (conflict, class) = match it.conflict.map(Conflict::plain).transpose() {
-            Ok(conflict) => (conflict, None),
-            Err((conflict, class)) => (conflict, Some(class)),
-        };
-        Self {
-            read: it.read,
-            write: it.write,
-            conflict,
-            trash: it.trash,
-            class,
-        }
-    }
-}
-
-macro_rules! debug_with_optional_class {
-    ($($name:ident),*) => {$(
-        impl fmt::Debug for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                let mut fields = f.debug_struct(stringify!($name));
-                fields
-                    .field("read", &self.read)
-                    .field("write", &self.write)
-                    .field("conflict", &self.conflict)
-                    .field("trash", &self.trash);
-                if let Some(class) = &self.class {
-                    fields.field("class", class);
-                }
-                fields.finish()
-            }
-        }
-    )*};
-}
-
-debug_with_optional_class!(Policy, PolicyChange);
 
 impl Serialize for Policy {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
@@ -144,17 +99,5 @@ impl Serialize for Policy {
 impl<'de> Deserialize<'de> for Policy {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         StoredPolicy::deserialize(from).map(Self::from)
-    }
-}
-
-impl Serialize for PolicyChange {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        StoredChange::from(*self).serialize(to)
-    }
-}
-
-impl<'de> Deserialize<'de> for PolicyChange {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        StoredChange::deserialize(from).map(Self::from)
     }
 }

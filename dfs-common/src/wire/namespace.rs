@@ -221,6 +221,11 @@ pub enum NamespaceOp {
         change: u64,
         step: super::tiering::MoveStep,
     },
+    /// Of a directory's new files. From protocol 37 on.
+    SetClass {
+        inode: InodeId,
+        class: Option<crate::class::ClassName>,
+    },
 }
 
 impl NamespaceOp {
@@ -289,6 +294,7 @@ impl NamespaceOp {
             | Self::CommitWrite { .. }
             | Self::RemoveXattr { .. }
             | Self::SetPolicy { .. }
+            | Self::SetClass { .. }
             | Self::Lock { .. }
             | Self::Unlock { .. }
             | Self::ReturnLocks { .. }
@@ -319,6 +325,7 @@ impl NamespaceOp {
             | Self::Share { inode, .. }
             | Self::Place { inode, .. }
             | Self::Move { inode, .. }
+            | Self::SetClass { inode, .. }
             | Self::SetPolicy { inode, .. } => Some(inode),
             Self::Restore { id, .. } => Some(id.inode),
             // Locks are not attributes.
@@ -364,6 +371,7 @@ impl NamespaceOp {
             | Self::SetXattr { .. }
             | Self::RemoveXattr { .. }
             | Self::SetPolicy { .. }
+            | Self::SetClass { .. }
             | Self::SetAccess { .. }
             | Self::Share { .. }
             | Self::Place { .. }

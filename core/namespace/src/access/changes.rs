@@ -141,7 +141,9 @@ impl<V: View> Checker<'_, V> {
                 }
                 self.need("set attributes of", *inode, Some(|it| it.write), WRITE)
             }
-            NamespaceOp::SetPolicy { inode, .. } => self.need_owner("set the policy of", *inode, WRITE),
+            NamespaceOp::SetPolicy { inode, .. } | NamespaceOp::SetClass { inode, .. } => {
+                self.need_owner("set the policy of", *inode, WRITE)
+            }
             NamespaceOp::SetAccess { inode, access } => {
                 if let SetAccess::Inherit(from) | SetAccess::Adopt { from, .. } = access {
                     if self.actor.is_confined_host() {

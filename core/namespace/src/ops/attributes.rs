@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use dfs_common::inode_rules::{may_set_mode, mode_after, restricts, time_after};
 use dfs_common::wire::namespace::{NamespaceChange, SetAttributes, WriteCommit};
-use dfs_common::{InodeId, PolicyChange};
+use dfs_common::{ClassName, InodeId, Policy, PolicyChange};
 
 use super::acl;
 use super::length::commit_to;
@@ -60,16 +60,32 @@ pub(crate) fn set_policy<S: Rows + ?Sized>(
     inode: InodeId,
     change: PolicyChange,
 ) -> OpResult<NamespaceChange> {
+    change_policy(tx, inode, |policy| policy.with(change))
+}
+
+pub(crate) fn set_class<S: Rows + ?Sized>(
+    tx: &mut Transaction<'_, '_, S>,
+    inode: InodeId,
+    class: Option<ClassName>,
+) -> OpResult<NamespaceChange> {
+    if class.is_some() && !tx.inode(inode)?.is_directory() {
+        return Err(Refusal::ClassOfFile(inode).into());
+    }
+    change_policy(tx, inode, |policy| Policy { class, ..policy })
+}
+
+fn change_policy<S: Rows + ?Sized>(
+    tx: &mut Transaction<'_, '_, S>,
+    inode: InodeId,
+    change: impl FnOnce(Policy) -> Policy,
+) -> OpResult<NamespaceChange> {
     let mut row = tx.inode(inode)?;
     let caller = tx.caller();
     // A user who may write to a file must not be able to make its owner's data less safe.
     if caller.uid != 0 && caller.uid != row.uid {
         return Err(Refusal::PolicyOfOther(inode).into());
     }
-    if change.class.flatten().is_some() && !row.is_directory() {
-        return Err(Refusal::ClassOfFile(inode).into());
-    }
-    row.policy = row.policy.with(change);
+    row.policy = change(row.policy);
     row.touch_ctime(tx.now());
     tx.put_changed(inode, &row)
 }

@@ -101,6 +101,7 @@ pub(crate) fn apply<S: Rows + ?Sized>(tx: &mut Transaction<'_, '_, S>, op: &Name
         } => xattr::set(tx, *inode, name, value, *mode),
         NamespaceOp::RemoveXattr { inode, name } => xattr::remove(tx, *inode, name),
         NamespaceOp::SetPolicy { inode, change } => attributes::set_policy(tx, *inode, *change),
+        NamespaceOp::SetClass { inode, class } => attributes::set_class(tx, *inode, *class),
         NamespaceOp::SetAccess { inode, access } => access::set(tx, *inode, access),
         NamespaceOp::Lock { inode, lock, .. } => lock::lock(tx, *inode, lock),
         NamespaceOp::Unlock { inode, owner, range } => lock::unlock(tx, *inode, *owner, *range),

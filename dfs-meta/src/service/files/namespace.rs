@@ -369,7 +369,7 @@ async fn prepare_placement(shared: &Shared, op: &NamespaceOp, time: Duration) ->
     match op {
         NamespaceOp::Place { .. } => shared.check_inline_files(),
         NamespaceOp::Move { .. } => shared.check_tiering(),
-        NamespaceOp::SetPolicy { change, .. } if let Some(class) = change.class => {
+        &NamespaceOp::SetClass { class, .. } => {
             // A restored directory keeps a class that this cluster lacks. Commands ask first.
             match shared.use_tier(dfs_common::Tier::replicas(class), time).await {
                 Err(error) if error.code != ErrorCode::InvalidArgument => Err(error),
