@@ -13,7 +13,7 @@ mod reason;
 mod replicas;
 mod retirement;
 mod snapshots;
-pub(crate) mod tiering;
+mod tiering;
 mod tokens;
 mod trash;
 mod upgrade;

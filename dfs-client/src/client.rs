@@ -19,7 +19,7 @@ mod reopening;
 mod resuming;
 mod snapshots;
 mod syncs;
-mod tiers;
+pub(crate) mod tiers;
 mod xattrs;
 
 use std::sync::{Arc, Weak};

@@ -107,7 +107,7 @@ mod tests {
                 "since" | "time" => "1h",
                 "keep" => "daily=3",
                 "permissions" => "read",
-                "session" | "bytes" | "inodes" | "rate" | "count" => "7",
+                "session" | "bytes" | "inodes" | "rate" | "count" | "after_seconds" => "7",
                 "id" | "access_key" => "0123456789abcdef0123456789abcdef",
                 "role" => "",
                 _ => "name",

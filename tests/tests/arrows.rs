@@ -256,6 +256,7 @@ const PURE: &[&str] = &[
     "core/namespace/src",
     "core/planner/src",
     "core/replica/src",
+    "core/shard/src",
     "core/sla/src",
     "dfs-client/src/meta/held.rs",
     "dfs-client/src/meta/held",
@@ -305,6 +306,7 @@ const PURE_LIBRARIES: &[&str] = &[
     "blake3",
     "bytes",
     "derive_more",
+    "futures-util",
     "indexmap",
     "itertools",
     "strum",
@@ -312,6 +314,7 @@ const PURE_LIBRARIES: &[&str] = &[
     "malachitebft-core-driver",
     "malachitebft-core-types",
     "parking_lot",
+    "reed-solomon-simd",
     "rustc-hash",
     "schemars",
     "serde",
@@ -436,7 +439,7 @@ fn leases_are_measured_by_the_clock_that_counts_suspension() {
 /// The modules of the client. Each uses only those before it.
 const CLIENT: &str = "abandoned clock config_file options handover programs network members leader routing keys meta \
     chunks lock_table disk_cache mount refusals locks data kernel client staged inline executing fs conflicts connect \
-    gateway admin verify earlier";
+    gateway tiering admin verify earlier";
 
 #[test]
 fn modules_of_the_client_use_only_modules_below_them() {

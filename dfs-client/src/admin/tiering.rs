@@ -4,17 +4,10 @@ use std::collections::BTreeMap;
 
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update};
 use dfs_common::wire::tiering::{TierAnswer, TierChange, TierRequest, Tiering};
-use dfs_common::{Error, ErrorCode, InodeId, Result};
+use dfs_common::{InodeId, Result};
 
 use super::{AdminClient, mismatch};
-
-/// A server of protocol 36 takes these requests for garbage.
-pub(crate) fn explained(error: Error) -> Error {
-    if error.code != ErrorCode::BadMessage {
-        return error;
-    }
-    dfs_common::wire::tiering::NotFinalized.into()
-}
+use crate::client::tiers::explained;
 
 impl AdminClient {
     pub async fn change_tiering(&self, change: TierChange) -> Result<()> {

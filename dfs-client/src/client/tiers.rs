@@ -5,9 +5,17 @@ use std::time::Duration;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update};
 use dfs_common::wire::namespace::FileAttributes;
 use dfs_common::wire::tiering::{MoverReport, TierChange};
-use dfs_common::{Result, Tier};
+use dfs_common::{Error, ErrorCode, Result, Tier};
 
 use super::Client;
+
+/// A server of protocol 36 takes requests about tiers for garbage.
+pub(crate) fn explained(error: Error) -> Error {
+    if error.code != ErrorCode::BadMessage {
+        return error;
+    }
+    dfs_common::wire::tiering::NotFinalized.into()
+}
 
 #[doc(hidden)]
 impl Client {
@@ -39,7 +47,7 @@ impl Client {
     pub(crate) async fn ask_about_tiers(&self, request: &MetaRequest, wait: Duration) -> Result<MetaResponse> {
         let (deadline, what) = (self.mount().deadline() + wait, || "a request about tiers".to_owned());
         match self.leader().ask(request, deadline, wait, &what).await {
-            Ok(MetaResponse::Failed(error)) | Err(error) => Err(crate::admin::tiering::explained(error)),
+            Ok(MetaResponse::Failed(error)) | Err(error) => Err(explained(error)),
             answer => answer,
         }
     }

@@ -151,7 +151,7 @@ impl Client {
     /// all disks.
     pub async fn set_class(&self, caller: Caller, inode: InodeId, class: Option<ClassName>) -> Result<()> {
         let changed = self.change(caller, NamespaceOp::SetClass { inode, class }).await;
-        changed.map(drop).map_err(crate::admin::tiering::explained)
+        changed.map(drop).map_err(super::tiers::explained)
     }
 }
 
