@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use dfs_common::clone::Layer;
 use dfs_common::units::BLOCK_SIZE_BYTES;
 use dfs_common::wire::storage::BlockRun;
@@ -42,10 +42,10 @@ impl Mount {
                 let read = |piece| self.read_piece(reading, (stored, span.index), piece, deadline);
                 reads.extend(dfs_shard::pieces(width, blocks).map(read));
             }
-            let mut parts = try_join_all(reads).await?.into_iter();
-            let mut all = parts.next().unwrap_or_default();
-            parts.for_each(|part| all.extend_from_slice(&part));
-            Ok(all)
+            Ok(match <[_; 1]>::try_from(try_join_all(reads).await?) {
+                Ok([only]) => only,
+                Err(parts) => Bytes::from(parts.concat()).into(),
+            })
         })
     }
 

@@ -31,6 +31,8 @@ used() { on 1 dfs class list -o json | jq '.[0].used_bytes'; }
 stored() { local n; for n in "${DISKS[@]}"; do on "$n" 'du -sB1 disk1 | cut -f 1'; done | jq -s add; }
 counted() { local n; for n in "${DISKS[@]}"; do on "$n" "python3 cold.py count $1"; done | jq -s add; }
 is_settled() { local before; before=$(used); sleep 1.5; [ "$(used)" = "$before" ]; }
+# Stores give free segments back after ten seconds at rest.
+is_at_rest() { local before; before=$(stored); sleep 15; [ "$(stored)" = "$before" ]; }
 times_size() { jq -n "$1 / $MIB / 1048576 * 1000 | round / 1000"; }
 is_small() { [ "$(used)" -le $((MIB * 1048576 * 16 / 10)) ]; }
 speed() { echo $(($1 * 1000 / ($(now_ms) - began))); }
@@ -54,15 +56,19 @@ began=$(now_ms)
 on $HOST dfs tier move mnt/cold --erasure-coding
 echo "encoding: $(speed "$MIB") MiB/s"
 soon is_small
+soon is_at_rest
 echo "space: $(times_size "$(used)") times the size in use; the segment files, with the free ones, have $(times_size "$(stored)")"
 
 if has speed; then
     on $HOST "python3 cold.py write mnt/warm $((MIB / 4)); python3 cold.py write mnt/twin $((MIB / 4))"
     on $HOST dfs tier move mnt/twin --erasure-coding
-    sleep 20
-    for _ in 1 2 3 4 5 6 7; do echo "$(read_all twin) $(read_all warm)"; done > "$T/speeds"
+    soon is_at_rest
+    for round in $(seq 11); do
+        if ((round % 2)); then cold=$(read_all twin) warm=$(read_all warm); else warm=$(read_all warm) cold=$(read_all twin); fi
+        echo "$cold $warm"
+    done > "$T/speeds"
     jq -Rrs '[splits("\n") | select(. != "") | split(" ") | map(tonumber)] | map(. + [.[0] / .[1]]) | sort_by(.[2])
-        | "healthy read, cold and replicated MiB/s: \(map(.[:2])); the median ratio is \(.[3][2] * 100 | round / 100)"' "$T/speeds"
+        | "healthy read, cold and replicated MiB/s: \(map(.[:2])); the median ratio is \(.[5][2] * 100 | round / 100)"' "$T/speeds"
     on $HOST rm -r mnt/warm mnt/twin
     soon is_small
 fi
