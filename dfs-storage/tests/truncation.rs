@@ -11,14 +11,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use dfs_common::units::SEAL_SIZE_BYTES;
-use dfs_common::wire::storage::{BlockCondition, MutateRequest, Mutation, StorageResponse};
+use dfs_common::wire::storage::{BlockCondition, MutateRequest, Mutation, StorageRequest, StorageResponse};
 use dfs_common::{
     BlockIndex, ChainId, ChainInfo, ChainMember, ChunkId, ChunkIndex, ChunkVersion, ClusterId, CutEpoch, DataId, Epoch,
     Error, ErrorCode, Level, MemberState, RequestId, Rest, SequenceNumber, SessionId, StorageId, Timestamp,
 };
 use dfs_disk::SimDisk;
 
-use dfs_replica::{Answer, Effect, Input, Member, Now, ReadAsk, StoreWork, WaiterId};
+use dfs_replica::{
+    Answer, Effect, Input, Member, Message, NeighbourRequest, Now, ReadAsk, Sender, StoreWork, WaiterId,
+};
 use dfs_storage::member_store::{Surroundings, View, execute};
 use dfs_storage::store::{ChunkStore, StoreOptions};
 
@@ -52,6 +54,7 @@ struct Head {
     /// Store work that has not been carried out yet.
     held: VecDeque<StoreWork>,
     answers: Vec<(WaiterId, Result<Answer, Error>)>,
+    sent: Vec<Message>,
     next: u64,
     ms: u64,
 }
@@ -89,6 +92,7 @@ impl Head {
             evicted: Evicted::default(),
             held: VecDeque::new(),
             answers: Vec::new(),
+            sent: Vec::new(),
             next: 0,
             ms: 1,
         };
@@ -97,6 +101,15 @@ impl Head {
     }
 
     fn configure(&mut self, epoch: u64) {
+        self.configure_among(epoch, &[1]);
+    }
+
+    fn configure_among(&mut self, epoch: u64, nodes: &[u32]) {
+        let member = |&node| ChainMember {
+            node: StorageId(node),
+            state: MemberState::Serving,
+            complete_until: Epoch(0),
+        };
         self.step(Input::Configure(ChainInfo {
             id: CHAIN,
             epoch: Epoch(epoch),
@@ -104,11 +117,7 @@ impl Head {
             rest: Rest::default(),
             headed: Epoch(1),
             revived: Epoch(1),
-            members: vec![ChainMember {
-                node: StorageId(1),
-                state: MemberState::Serving,
-                complete_until: Epoch(0),
-            }],
+            members: nodes.iter().map(member).collect(),
         }));
     }
 
@@ -125,8 +134,10 @@ impl Head {
         };
         let work = self.member.step(now, input, &view);
         for effect in work.effects {
-            if let Effect::Answer { waiter, answer } = effect {
-                self.answers.push((waiter, answer));
+            match effect {
+                Effect::Answer { waiter, answer } => self.answers.push((waiter, answer)),
+                Effect::Send(message) => self.sent.push(message),
+                _ => {}
             }
         }
         self.held.extend(work.store);
@@ -170,7 +181,7 @@ impl Head {
         };
         let request = MutateRequest {
             chain: CHAIN,
-            epoch: Epoch(1),
+            epoch: self.member.epoch(),
             chunk,
             id,
             level: Level::One,
@@ -413,6 +424,38 @@ fn tombstones_of_removed_files_are_forgotten_when_they_are_on_every_disk() {
     head.pass(10);
     assert_eq!(head.store.gone(CHAIN, 9).len(), 0);
     assert_eq!(head.store.list(CHAIN, None, 9).len(), 1);
+}
+
+/// The head forgets the tombstone of a stable removal. An older write could then never be
+/// forwarded, and the chain would never be idle again.
+#[test]
+fn a_removal_is_not_stable_while_an_older_write_is_still_forwarded() {
+    let (mut head, mut middle) = (Head::new(), Head::new());
+    head.configure_among(2, &[1, 2, 3]);
+    middle.configure_among(2, &[2, 1, 3]);
+    head.begin(chunk(0), id(1), 0, write(0));
+    head.begin(chunk(0), id(2), 0, Mutation::Remove);
+    head.run();
+    let mut waiters = Vec::new();
+    for Message { request, payload, .. } in head.sent {
+        let StorageRequest::Forward(mut request) = request else {
+            continue;
+        };
+        request.request.level = Level::All;
+        let (node, epoch, waiter) = (StorageId(2), Epoch(2), middle.waiter());
+        middle.step(Input::Neighbour {
+            sender: Sender { node, epoch, waiter },
+            request: NeighbourRequest::Forward { request, payload },
+        });
+        waiters.push(waiter);
+    }
+    middle.run();
+    let stable = StorageResponse::Forwarded { stable: true };
+    let [older, removal] = <[Message; 2]>::try_from(std::mem::take(&mut middle.sent)).unwrap();
+    middle.step(removal.then.input(Ok(stable.clone())));
+    assert_eq!(middle.answer(waiters[1]), None);
+    middle.step(older.then.input(Ok(stable.clone())));
+    assert_eq!(middle.answer(waiters[1]), Some(Ok(stable)));
 }
 
 #[test]

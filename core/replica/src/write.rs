@@ -458,8 +458,12 @@ impl ReplicaCore {
             return;
         };
         let (mut ready, mut unsynced) = (Vec::new(), Vec::new());
+        // A mutation is stable only with all earlier ones. Otherwise the head could forget a
+        // tombstone while this member still forwards an older write, which then fits nowhere.
+        let mut stable = true;
         for entry in &mut queue.entries {
-            let (level, version, stable) = (entry.request.level, entry.version, entry.is_done());
+            stable &= entry.is_done();
+            let (level, version) = (entry.request.level, entry.version);
             let client = entry.has(level);
             // The predecessor counts only this member, which is all that ONE and QUORUM need from
             // it.

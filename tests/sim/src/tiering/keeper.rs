@@ -12,6 +12,7 @@ use dfs_shard::{Keeper, Listing, Seat, ShardSource, Surveys};
 use dfs_storage::driver::{Driver, coded_id, shard_change, shard_id, whole_run};
 
 use crate::messages::Waiting;
+use crate::node::Node;
 use crate::schedule::Kind;
 use crate::tasks::Port;
 use crate::world::World;
@@ -43,6 +44,25 @@ impl World {
         }
     }
 
+    /// Models the service's mender. Chains move here, so a damaged member may be a copy's source.
+    fn mend_replicas(&self, at: usize) {
+        let Some(store) = self.nodes[at].store() else { return };
+        let others = || {
+            self.nodes
+                .iter()
+                .filter(|it| it.id != self.nodes[at].id)
+                .filter_map(Node::store)
+        };
+        let is_replica = |chunk: &&ChunkId| store.chain_of(**chunk).is_some_and(|chain| !chain.is_shard());
+        for &chunk in self.nodes[at].rotten.iter().filter(is_replica) {
+            for run in store.bad_blocks(chunk).unwrap_or_default() {
+                for copy in others().filter_map(|other| other.read(chunk, run.first, run.blocks).ok()) {
+                    let _ = store.mend(chunk, &copy.runs, &copy.payload);
+                }
+            }
+        }
+    }
+
     pub(crate) fn keep_shards(&mut self, at: usize) {
         let (driver, node) = (self.nodes[at].driver.clone().unwrap(), self.nodes[at].id);
         self.spawn(at, async move |port| {
@@ -59,6 +79,7 @@ impl World {
             };
             loop {
                 port.sleep(LOOK_MS).await;
+                port.with(move |world| world.mend_replicas(at)).await;
                 while driver.has_lease(now().await)
                     && driver.store().fault().is_none()
                     && let Some(seat) = surveys.next_due(&driver.routing(), node, now().await)
