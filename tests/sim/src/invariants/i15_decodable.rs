@@ -10,6 +10,7 @@ use dfs_common::erasure::{DATA_SHARDS, ErasureSet, SHARDS};
 use dfs_common::wire::namespace::FileAttributes;
 use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkIndex, Epoch, Layout, Result, StorageId};
 use dfs_storage::driver::shard_id;
+use dfs_storage::store::StoreError;
 
 use crate::files::{blocks_of, sealed};
 use crate::messages::at_of;
@@ -42,6 +43,7 @@ impl World {
         for file in 0..FILES {
             if let Some(cold) = self.cold(file).filter(|cold| cold.set.chains().contains(&chain))
                 && self.stored(node, shard_id(chain, cold.chunk)).is_none()
+                && !self.is_unreadable_for_now(node, shard_id(chain, cold.chunk))
             {
                 self.fail(
                     "I15",
@@ -72,6 +74,14 @@ impl World {
         let store = self.nodes[at_of(node)].store()?;
         let read = store.read(chunk, BlockIndex(0), dfs_shard::SHARD_BLOCKS_MAX).ok()?;
         dfs_shard::payload_of(0, &read.runs, read.payload)
+    }
+
+    /// The node has the chunk, and is out of memory. An absent chunk needs no read of the disk.
+    fn is_unreadable_for_now(&self, node: StorageId, chunk: ChunkId) -> bool {
+        let read = self.nodes[at_of(node)]
+            .store()
+            .map(|store| store.read(chunk, BlockIndex(0), 1));
+        matches!(read, Some(Err(StoreError::NotNow { .. })))
     }
 
     pub(crate) fn judge_files(&mut self) {
