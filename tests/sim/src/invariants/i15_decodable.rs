@@ -8,9 +8,8 @@
 use bytes::Bytes;
 use dfs_common::erasure::{DATA_SHARDS, ErasureSet, SHARDS};
 use dfs_common::wire::namespace::FileAttributes;
-use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkIndex, Epoch, Layout, Result, StorageId};
+use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkIndex, Epoch, Error, ErrorCode, Layout, Result, StorageId};
 use dfs_storage::driver::shard_id;
-use dfs_storage::store::StoreError;
 
 use crate::files::{blocks_of, sealed};
 use crate::messages::at_of;
@@ -81,7 +80,8 @@ impl World {
         let read = self.nodes[at_of(node)]
             .store()
             .map(|store| store.read(chunk, BlockIndex(0), 1));
-        matches!(read, Some(Err(StoreError::NotNow { .. })))
+        read.and_then(Result::err)
+            .is_some_and(|error| Error::from(error).code == ErrorCode::Overloaded)
     }
 
     pub(crate) fn judge_files(&mut self) {
