@@ -135,7 +135,7 @@ const ALL: &[Long] = &[
     },
     Long {
         name: "moves",
-        takes: "50 min",
+        takes: "25 min",
         what: "50,000 seeds of the simulator with tiering; 600 of the real mover, and its planted bugs",
         run: |more| {
             run::run(&mut testing::moves())?;
@@ -144,9 +144,12 @@ const ALL: &[Long] = &[
     },
     Long {
         name: "tiering",
-        takes: "45 min",
-        what: "4 GiB of cold files on seven machines: space, speeds, each pair down, damage, a loss, 40 power cuts; rules; other features",
-        run: |more| ignored_tests(&with(&["tiering::"], more)),
+        takes: "75 min",
+        what: "4 GiB of cold files on seven machines: space, speeds, each pair down, damage, a loss, 40 power cuts; rules; other features; or tests by name",
+        run: |more| match more {
+            [] => ignored_tests(&with(&["tiering::"], more)),
+            names => ignored_tests(names),
+        },
     },
     Long {
         name: "posix",

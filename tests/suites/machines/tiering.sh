@@ -27,6 +27,10 @@ boot() { local n; up "$@"; for n; do attach "$n"; cp "$HERE/cold.py" "$T/$n/srv"
 restart() { local n; boot "$@"; for n; do on "$n" dfs machine start > /dev/null & done; wait_for_new_jobs; }
 wait_for_new_jobs() { local job; for job in $(jobs -pr); do [[ " ${LOAD:-} ${MOVER:-} " = *" $job "* ]] || wait "$job"; done; }
 is_whole() { holds 1 'all(.chains[].members[]; .state == "serving") and all(.storage[]; .state == "up")'; }
+is_whole_without() {
+    holds 1 '(.storage[] | select(.machine == "m'"$1"'").name) as $down
+        | all(.chains[].members[] | select(.name != $down); .state == "serving" and .complete)'
+}
 used() { on 1 dfs class list -o json | jq '.[0].used_bytes'; }
 stored() { local n; for n in "${DISKS[@]}"; do on "$n" 'du -sB1 disk1 | cut -f 1'; done | jq -s add; }
 counted() { local n; for n in "${DISKS[@]}"; do on "$n" "python3 cold.py count $1"; done | jq -s add; }
@@ -76,12 +80,17 @@ fi
 if has pairs; then
     for first in "${DISKS[@]::6}"; do
         off "$first"
-        echo "without m$first: $(read_all cold) MiB/s"
+        if [ "$first" = 4 ]; then
+            speed=$(read_all cold)
+            echo "without m4: $speed MiB/s"
+        fi
         for second in $(seq $((first + 1)) 10); do
             off "$second"
             speed=$(read_all cold)
             echo "without m$first and m$second: $speed MiB/s"
             restart "$second"
+            # Otherwise the next machine would be the third that the replicated files lose.
+            soon is_whole_without "$first"
         done
         restart "$first"
         soon is_whole
@@ -147,6 +156,8 @@ if has power; then
         soon on $HOST "dfs tier move mnt/moving ${schemes[1 - (cut + 1) % 3 / 2]}"
     done
     on $HOST 'dfs verify mnt/moving; rm -r mnt/moving mnt/file-* 2> /dev/null || true'
+    soon is_settled
+    echo "space after the power cuts: $(times_size "$(used)") times the size"
     soon is_small
     speed=$(read_all cold)
 fi

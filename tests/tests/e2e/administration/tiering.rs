@@ -27,6 +27,18 @@ fn a_mover_carries_out_the_rules() {
 
 #[test]
 #[ignore = "long: cargo xtask long tiering"]
-fn cold_files_on_seven_machines_survive_losses_and_power_cuts() {
-    crate::machines::script("tiering.sh");
+fn cold_files_on_seven_machines_are_small_and_fast() {
+    crate::machines::script("tiering.sh 4096 0 speed");
+}
+
+#[test]
+#[ignore = "long: cargo xtask long tiering"]
+fn cold_files_survive_each_pair_of_machines_and_damage() {
+    crate::machines::script("tiering.sh 4096 0 pairs,damage,loss");
+}
+
+#[test]
+#[ignore = "long: cargo xtask long tiering"]
+fn moves_survive_power_cuts() {
+    crate::machines::script("tiering.sh 1024 40 power");
 }
