@@ -16,12 +16,13 @@ attach() {
     on "$1" 'mkdir -p drive; mount -o loop image drive; mkdir -p drive/{servers,data}
         mount --bind drive/servers /var/lib/dfs; mount --bind drive/data disk1'
 }
+is_detached() { [ -z "$(losetup --associated "$T/$1/srv/image")" ]; }
 cut_power() {
     local n
     for n; do switch ip link set "v$n" down; done
     for n; do on "$n" 'kill -STOP -1; python3 cold.py shut-down drive'; done
     off "$@"
-    for n; do soon test -z "$(losetup --associated "$T/$n/srv/image")"; done
+    for n; do soon is_detached "$n"; done
 }
 boot() { local n; up "$@"; for n; do attach "$n"; cp "$HERE/cold.py" "$T/$n/srv"; done; }
 restart() { local n; boot "$@"; for n; do on "$n" dfs machine start > /dev/null & done; wait_for_new_jobs; }
