@@ -213,7 +213,7 @@ pub(crate) const PAGES: &[Page] = &[
         Section::table("Tiering rules", "tier list", "", &[
             ("Directory", "path", Text), ("Unchanged for, seconds", "after_seconds", Count), ("To class", "class", Text),
             ("Scheme", "scheme", Text),
-        ]).each(&[Action::new("Remove rule", "tier remove {/path} --after={after_seconds}")]).all(&[
+        ]).each(&[Action::new("Remove rule", "tier remove {/path} --after={after_seconds}s")]).all(&[
             Action::new("Add a tiering rule", "tier add {/path} --to={class} --after={time}")
                 .with(&[("Directory", "path", "/projects"), ("To class", "class", "hdd"), ("Unchanged for", "time", "30d")]),
         ]),

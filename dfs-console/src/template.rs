@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `{key}` | is required |
 //! | `--option={key}` | may be empty, which drops the option; `{key!}` requires it |
+//! | `{key}s` | is a number that gets a unit |
 //! | `{key*}` | is a list, with spaces between its items |
 //! | `{/key}` | is a path in the cluster |
 //! | `{<key}` | is a passphrase, which is never shown |
@@ -55,7 +56,7 @@ pub(crate) enum FieldError {
 
 /// What precedes the placeholder of a word, the placeholder, and its key.
 fn placeholder(word: &'static str) -> Option<(&'static str, &'static str, &'static str)> {
-    let (option, inner) = word.strip_suffix('}')?.split_once('{')?;
+    let (option, inner) = word.rsplit_once('}')?.0.split_once('{')?;
     Some((option, inner, inner.trim_matches(['/', '<', '*', '!'])))
 }
 
@@ -92,11 +93,12 @@ pub(crate) fn fill(template: &'static str, value_of: impl Fn(&str) -> String) ->
             // The entries of an access list have commas of their own.
             let is_between = |it: char| it.is_whitespace() || (it == ',' && !option.is_empty());
             let items = value.split(|it| is_between(it) && inner.contains('*'));
+            let unit = word.rsplit_once('}').map_or("", |(_, unit)| unit);
             for item in items.filter(|item| !item.is_empty()) {
                 if option.is_empty() && item.starts_with('-') {
                     return Err(FieldError::Wrong(key, "must not begin with a hyphen"));
                 }
-                words.push(Word::Text(format!("{option}{item}")));
+                words.push(Word::Text(format!("{option}{item}{unit}")));
             }
         }
     }
