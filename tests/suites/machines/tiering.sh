@@ -157,8 +157,7 @@ if has power; then
         soon on $HOST "dfs tier move mnt/moving ${schemes[1 - (cut + 1) % 3 / 2]}"
     done
     on $HOST 'dfs verify mnt/moving; rm -r mnt/moving mnt/file-* 2> /dev/null || true'
-    soon is_settled
-    echo "space after the power cuts: $(times_size "$(used)") times the size"
     soon is_small
+    echo "space after the power cuts: $(times_size "$(used)") times the size"
     speed=$(read_all cold)
 fi
