@@ -6,8 +6,8 @@ use dfs_disk::sim::Operation;
 use crate::network::{GROUP, OTHERS};
 use crate::random::Random;
 use crate::schedule::{
-    BLOCKS, CHUNKS, CLIENTS, Character, DOOMED, Deed, End, FILES, Fault, Kind, NAMERS, Op, STORM_MS, Schedule, Step,
-    TIERING_NODES, What,
+    BLOCKS, CHUNKS, CLIENTS, Character, DOOMED, Deed, End, FILES, Fault, Kind, Manner, NAMERS, Op, STORM_MS, Schedule,
+    Step, TIERING_NODES, What,
 };
 use crate::stories;
 
@@ -52,11 +52,17 @@ impl Schedule {
 
     fn draw_with_tiering(seed: u64) -> Self {
         let (mut random, mut steps) = (Random::new(seed ^ 0x5eed_0000_0000_0000), Vec::new());
-        let character = draw_character(&mut random, true);
-        faults(&mut random, character, &mut steps);
+        let mut character = draw_character(&mut random, true);
+        if random.below(CONDEMNED_EVERY) == 0 {
+            character.victim = None;
+            stories::condemned(&mut random, (0, TIERING_NODES), &mut steps);
+        } else {
+            faults(&mut random, character, &mut steps);
+        }
         steps.retain(|step| matches!(step.what, What::Fault(_)));
         // The tiers get their tables first.
         steps.iter_mut().for_each(|step| step.at_ms += 400);
+        steps.retain(|step| step.at_ms < STORM_MS + 900);
         deeds(&mut random, &mut steps);
         steps.sort_by_key(|step| step.at_ms);
         Self { seed, character, steps }
@@ -101,6 +107,9 @@ const CASCADE: u64 = 18;
 
 /// One seed in this many is a story (`stories`).
 const STORY_EVERY: u64 = 8;
+
+/// In one seed with tiering of this many, syncs fail on one disk after the other.
+const CONDEMNED_EVERY: u64 = 20;
 
 fn faults(random: &mut Random, character: Character, steps: &mut Vec<Step>) {
     // Each seed uses only a few kinds, so that seeds differ and rare combinations come up.
@@ -355,15 +364,19 @@ fn deeds(random: &mut Random, steps: &mut Vec<Step>) {
             200,
             What::File {
                 file,
-                deed: Deed::Write,
+                deed: Deed::Write(Manner::Synced),
             },
         );
     }
     let (mut at_ms, gap_ms) = (500, random.between(100, 600));
     while at_ms < STORM_MS + 500 {
         let deed = match random.below(100) {
-            0..=11 => Deed::Write,
-            12..=46 => Deed::Encode,
+            0..=1 => Deed::Write(Manner::Synced),
+            2..=8 => Deed::Write(Manner::Buffered),
+            9..=10 => Deed::Write(Manner::Conditional),
+            11..=12 => Deed::Write(Manner::Retried),
+            13..=15 => Deed::Write(Manner::Truncating),
+            16..=46 => Deed::Encode,
             47..=61 => Deed::Replicate {
                 is_classed: random.chance(50),
             },

@@ -134,7 +134,7 @@ impl World {
             }
             Fault::ClientCrash { client } => {
                 self.client_crash(client);
-                self.crash_movers();
+                self.crash_deeds();
             }
             Fault::StandStill { ms } => {
                 self.fired(Kind::EverybodyStoodStill);

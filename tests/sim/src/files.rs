@@ -20,6 +20,8 @@ pub(crate) struct File {
     /// Stands in for the sessions' reports of open files.
     pub(crate) has_writer: bool,
     pub(crate) is_removed: bool,
+    /// Rises when a truncation begins, and again when the file has its next value.
+    pub(crate) truncations: u64,
 }
 
 #[derive(Debug, Default)]
@@ -27,8 +29,10 @@ pub(crate) struct Files {
     pub(crate) all: [File; FILES],
     /// The tiers have their tables.
     pub(crate) is_ready: bool,
-    /// The tasks that work on files, each with its session if it is a mover's.
+    /// The tasks that work on files, each with its session if that ends with the task.
     pub(crate) busy: BTreeMap<u64, Option<SessionId>>,
+    /// The tasks of the writers that may crash, each with its file and its session.
+    pub(crate) writers: BTreeMap<u64, (usize, SessionId)>,
     /// Storage nodes refuse their writes, and their copies are purged.
     pub(crate) ended: BTreeSet<SessionId>,
     /// The nodes that still have to scrub.

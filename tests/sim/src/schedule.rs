@@ -338,11 +338,23 @@ impl Op {
     }
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Manner {
+    Synced,
+    /// The sync is a request of its own.
+    Buffered,
+    Conditional,
+    /// Two writes, and then the first request again.
+    Retried,
+    /// The file is cut to nothing first.
+    Truncating,
+}
+
 /// What is done to a file in a seed with tiering.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Deed {
-    /// The first one creates the file.
-    Write,
+    /// The first synced one creates the file.
+    Write(Manner),
     /// The reader waits so long between the file's attributes and its data.
     Read {
         after_ms: u64,

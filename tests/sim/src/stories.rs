@@ -63,13 +63,13 @@ fn write_and_sync(random: &mut Random, chunk: u64, at_ms: u64, steps: &mut Vec<S
 
 /// Draws failing syncs on one disk after the other while a client keeps writing. Each store is
 /// condemned, and the last one must wait.
-fn condemned(random: &mut Random, chunk: u64, steps: &mut Vec<Step>) {
-    let first = random.below(NODES as u64) as usize;
+pub(crate) fn condemned(random: &mut Random, (chunk, nodes): (u64, usize), steps: &mut Vec<Step>) {
+    let first = random.below(nodes as u64) as usize;
     let mut at = random.between(300, 900);
     let apart_ms = random.between(50, 1_500);
-    for turn in 0..random.between(2, NODES as u64) as usize {
+    for turn in 0..random.between(2, nodes as u64) as usize {
         let fault = Fault::Media {
-            node: (first + turn) % NODES,
+            node: (first + turn) % nodes,
             kind: Kind::FsyncEio,
             draw: random.next(),
         };
@@ -90,7 +90,7 @@ fn condemned(random: &mut Random, chunk: u64, steps: &mut Vec<Step>) {
 pub(crate) fn draw(random: &mut Random, steps: &mut Vec<Step>) {
     let chunk = random.below(CHUNKS);
     if random.chance(25) {
-        return condemned(random, chunk, steps);
+        return condemned(random, (chunk, NODES), steps);
     }
     let mut at = random.between(300, 900);
     for _ in 0..random.between(1, 3) {

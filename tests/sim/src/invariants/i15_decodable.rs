@@ -11,7 +11,7 @@ use dfs_common::wire::namespace::FileAttributes;
 use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkIndex, Epoch, Error, ErrorCode, Layout, Result, StorageId};
 use dfs_storage::driver::shard_id;
 
-use crate::files::{blocks_of, sealed};
+use crate::files::{File, blocks_of, open, sealed};
 use crate::messages::at_of;
 use crate::schedule::FILES;
 use crate::world::World;
@@ -23,8 +23,14 @@ struct Cold {
 }
 
 impl World {
-    pub(crate) fn watch_file_read(&mut self, file: usize, oldest: u64, outcome: Result<u64>) {
-        let newest = self.files.all[file].begun;
+    pub(crate) fn watch_file_read(&mut self, file: usize, before: File, outcome: Result<u64>) {
+        let now = self.files.all[file];
+        let (oldest, newest) = (before.acknowledged, now.begun);
+        // A read beside a truncation may also find the file empty, and its shards purged.
+        let may_be_empty = now.truncations != before.truncations || now.truncations % 2 == 1;
+        if may_be_empty && outcome.is_err() {
+            return;
+        }
         if !outcome.as_ref().is_ok_and(|value| (oldest..=newest).contains(value)) {
             self.fail(
                 "I15",
@@ -115,11 +121,12 @@ impl World {
         let (chain, blocks) = (self.first_chain(found.layout).unwrap(), blocks_of(file));
         let own = |node| self.stored(node, ChunkId::new(found.data, ChunkIndex(0)));
         let own = table.chain(chain).unwrap().serving().find_map(own);
-        let mut value = known.acknowledged;
+        // The write of a crashed writer may have stayed.
+        let allowed = known.acknowledged..=known.begun;
         if let Some(own) = &own
-            && *own != sealed(file, 0..blocks, value)
+            && !open(file, 0..blocks, own).is_ok_and(|value| allowed.contains(&value))
         {
-            return Err(format!("its replicas do not have write {value}"));
+            return Err(format!("its replicas do not have write {allowed:?}"));
         }
         let Some(cold) = self.cold(file) else {
             return own.map(drop).ok_or("it has neither replicas nor shards".into());
@@ -129,9 +136,10 @@ impl World {
         if let Some(at) = shards.iter().position(Option::is_none) {
             return Err(format!("shard {at} of {} is missing", cold.chunk));
         }
-        if own.is_some() {
-            // The shards have what it was before its last writes.
-            value = u64::from_le_bytes(*shards[0].as_ref().unwrap().first_chunk().unwrap());
+        let value = u64::from_le_bytes(*shards[0].as_ref().unwrap().first_chunk().unwrap());
+        // Below its own blocks, the shards have what it was before its last writes.
+        if own.is_none() && !allowed.contains(&value) {
+            return Err(format!("its shards have write {value}, and not {allowed:?}"));
         }
         let width = blocks.div_ceil(DATA_SHARDS as u32);
         let data = std::array::from_fn(|at| sealed(file, at as u32 * width..(at as u32 + 1) * width, value));

@@ -1,29 +1,30 @@
-//! Writers, readers and movers of files. Each deed is a task, so they overlap.
+//! Begins the deeds on files, and has their readers and movers. Each deed is a task, so they overlap.
 
 use dfs_common::inline::Placement;
 use dfs_common::ranges::ByteRanges;
-use dfs_common::units::BLOCK_SIZE_BYTES;
-use dfs_common::wire::namespace::{
-    Attributes, FileAttributes, NamespaceChange, NamespaceOp, NewKey, WrappedKey, WriteCommit,
-};
+use dfs_common::wire::namespace::{FileAttributes, NamespaceOp};
 use dfs_common::wire::tiering::MoveStep;
-use dfs_common::{ChunkId, ChunkIndex, ErrorCode, InodeId, Level, Result, Scheme, Tier, Timestamp};
+use dfs_common::{ChunkId, ChunkIndex, ErrorCode, InodeId, Result, Scheme, Tier};
 use dfs_shard::Route;
 
-use super::requests::{Mount, PAUSE_MS};
+use super::requests::{Mount, PAUSE_MS, entry};
 use super::upkeep::{CODED, classed};
+use super::writers::write;
 use crate::files::{blocks_of, open, sealed};
 use crate::namer::name;
 use crate::network::CLIENT_PLACE;
-use crate::schedule::{Deed, Kind};
+use crate::schedule::{Deed, Kind, Manner};
 use crate::tasks::Port;
 use crate::world::World;
 
 impl World {
     pub(crate) fn begin_deed(&mut self, file: usize, deed: Deed) {
         let known = &mut self.files.all[file];
-        let is_writer = matches!(deed, Deed::Write | Deed::Remove);
-        if known.is_removed || (is_writer && known.has_writer) || (deed != Deed::Write && known.inode.is_none()) {
+        let is_writer = matches!(deed, Deed::Write(_) | Deed::Remove);
+        if known.is_removed
+            || (is_writer && known.has_writer)
+            || (deed != Deed::Write(Manner::Synced) && known.inode.is_none())
+        {
             return;
         }
         known.has_writer |= is_writer;
@@ -48,94 +49,27 @@ impl World {
                         .await
                         .unwrap();
                 }
-                _ => write(Mount::with_session(port).await, file, inode).await,
+                (Deed::Write(manner), _) => write(Mount::with_session(port).await, (file, inode), manner).await,
+                (_, None) => unreachable!("only a write creates a file"),
             }
         });
         self.files.busy.insert(task, None);
     }
 
-    pub(crate) fn crash_movers(&mut self) {
+    /// Crashes all movers, and the writers that have not synced yet.
+    pub(crate) fn crash_deeds(&mut self) {
         for (task, session) in self.files.busy.clone() {
             if session.is_some() && self.tasks.remove(&task).is_some() {
                 self.fired(Kind::MoverCrash);
             }
         }
-    }
-}
-
-fn entry(change: NamespaceChange) -> Attributes {
-    match change {
-        NamespaceChange::Entry { attributes, .. } => attributes,
-        other => panic!("{other:?} is no entry"),
-    }
-}
-
-async fn create(mount: &Mount, file: usize) -> Attributes {
-    let wrapped = WrappedKey {
-        kek_version: 1,
-        bytes: vec![7; 60],
-    };
-    let op = NamespaceOp::Create {
-        parent: InodeId::ROOT,
-        name: name(&file.to_string()),
-        mode: 0o644.into(),
-        exclusive: true,
-        key: NewKey {
-            wrapped,
-            ..NewKey::default()
-        },
-    };
-    entry(mount.change(op).await.unwrap())
-}
-
-/// It never gives up, so the value of the file is always known.
-async fn write(mount: Mount, file: usize, inode: Option<InodeId>) {
-    let mut found = match inode {
-        Some(inode) => mount.attributes(inode).await.unwrap(),
-        None => create(&mount, file).await,
-    };
-    let (inode, was) = (found.inode, found.file.as_ref().unwrap().placement);
-    if was != Placement::Chains {
-        let placement = Placement::Chains;
-        found = entry(mount.change(NamespaceOp::Place { inode, placement }).await.unwrap());
-    }
-    let FileAttributes { data, layout, cut, .. } = found.file.unwrap();
-    let value = mount.port.with(move |world| {
-        if was == Placement::Cold {
-            world.fired(Kind::ColdFileWritten);
-        }
-        world.files.all[file].begun += 1;
-        world.files.all[file].begun
-    });
-    let value = value.await;
-    let place = (mount.chain_of(layout), ChunkId::new(data, ChunkIndex(0)));
-    let written = mount
-        .write(
-            place,
-            (Level::Quorum, cut, u64::MAX),
-            sealed(file, 0..blocks_of(file), value),
-        )
-        .await;
-    let commit = WriteCommit {
-        extend_to_bytes: Some(u64::from(blocks_of(file)) * BLOCK_SIZE_BYTES as u64),
-        mtime: Some(Timestamp::from_nanos(value.cast_signed())),
-        growing: false,
-        ..WriteCommit::announcement(cut)
-    };
-    let outcome = written.and(mount.change(NamespaceOp::CommitWrite { inode, commit }).await);
-    mount
-        .port
-        .with(move |world| {
-            if let Err(error) = outcome {
-                world.fail(
-                    "I15",
-                    format!("the writer of file {file} has lost against a move: {error}"),
-                );
+        for (task, (_, session)) in self.files.writers.clone() {
+            if self.tasks.remove(&task).is_some() {
+                self.files.busy.insert(task, Some(session));
+                self.fired(Kind::ClientCrash);
             }
-            let known = &mut world.files.all[file];
-            (known.inode, known.acknowledged, known.has_writer) = (Some(inode), value, false);
-        })
-        .await;
+        }
+    }
 }
 
 /// The value of the file where these attributes say that it is. `StaleInode`: nothing is there.
@@ -154,7 +88,7 @@ async fn read_once(mount: &Mount, file: usize, found: &FileAttributes) -> Result
         let blocks = piece.first..piece.first + piece.blocks.len() as u32;
         let (value, route) = dfs_shard::read(&shards, &piece, |bytes| open(file, blocks.clone(), &bytes)).await?;
         if route != Route::Direct {
-            mount.port.with(|world| world.fired(Kind::DecodedRead)).await;
+            mount.count(Kind::DecodedRead).await;
         }
         values.push(value);
     }
@@ -163,7 +97,7 @@ async fn read_once(mount: &Mount, file: usize, found: &FileAttributes) -> Result
 
 /// Like a mount, it asks whether the file has moved before it believes that data is missing.
 async fn read(port: Port, (file, inode): (usize, InodeId), after_ms: u64) {
-    let oldest = port.with(move |world| world.files.all[file].acknowledged).await;
+    let before = port.with(move |world| world.files.all[file]).await;
     let mount = Mount::new(port).await;
     let Some(mut found) = mount.attributes(inode).await.and_then(|it| it.file) else {
         return;
@@ -189,7 +123,7 @@ async fn read(port: Port, (file, inode): (usize, InodeId), after_ms: u64) {
     };
     mount
         .port
-        .with(move |world| world.watch_file_read(file, oldest, outcome))
+        .with(move |world| world.watch_file_read(file, before, outcome))
         .await;
 }
 
@@ -206,7 +140,7 @@ async fn move_to(port: Port, (file, inode): (usize, InodeId), tier: Tier) {
         Err(error) if error.code == ErrorCode::ConditionFailed => Kind::SwapRefused,
         Err(_) => return,
     };
-    mount.port.with(move |world| world.fired(kind)).await;
+    mount.count(kind).await;
 }
 
 async fn try_move(mount: &Mount, (file, inode): (usize, InodeId), tier: Tier) -> Result<()> {

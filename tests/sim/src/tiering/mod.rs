@@ -9,3 +9,4 @@ mod deeds;
 mod keeper;
 mod requests;
 mod upkeep;
+mod writers;

@@ -11,19 +11,35 @@ use dfs_common::wire::meta::ChangeRequest;
 use dfs_common::wire::namespace::{Attributes, Caller, NamespaceChange, NamespaceOp};
 use dfs_common::wire::storage::{BlockRun, MutateRequest, Mutation, StorageRequest, StorageResponse};
 use dfs_common::{
-    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, DataId, Epoch, ErrorCode, InodeId, Layout, Level,
-    RequestId, Result, RoutingTable, SequenceNumber, SessionId, StorageId, VolumeId,
+    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, DataId, Epoch, Error, ErrorCode, InodeId, Layout,
+    Level, RequestId, Result, RoutingTable, SequenceNumber, SessionId, StorageId, VolumeId,
 };
 use dfs_namespace::command::{CommandKind, Outcome};
 use dfs_shard::{BLOCK_BYTES, ShardSink, ShardSource};
 use dfs_storage::driver::shard_id;
 
+use crate::schedule::Kind;
 use crate::tasks::Port;
 
 pub(super) const PAUSE_MS: u64 = 60;
 
 /// A mover gives up after so many attempts of a write.
 const MOVER_TRIES: u64 = 4;
+
+/// No retry changes these answers.
+const FINAL: [ErrorCode; 4] = [
+    ErrorCode::StaleInode,
+    ErrorCode::StaleCut,
+    ErrorCode::ConditionFailed,
+    ErrorCode::UnsyncedLost,
+];
+
+pub(super) fn entry(change: NamespaceChange) -> Attributes {
+    match change {
+        NamespaceChange::Entry { attributes, .. } => attributes,
+        other => panic!("{other:?} is no entry"),
+    }
+}
 
 pub(super) struct Mount {
     pub(super) port: Port,
@@ -115,42 +131,23 @@ impl Mount {
         head.ok_or(ErrorCode::TooFewReplicas.into())
     }
 
-    /// Writes whole blocks from the first on, and syncs them.
-    pub(super) async fn write(
+    pub(super) async fn count(&self, kind: Kind) {
+        self.port.with(move |world| world.fired(kind)).await;
+    }
+
+    /// Repeats a request until the head accepts it, or refuses it for good.
+    pub(super) async fn ask_head(
         &self,
-        (chain, chunk): (ChainId, ChunkId),
-        (level, cut, tries): (Level, CutEpoch, u64),
+        chain: ChainId,
+        request: impl Fn(Epoch) -> StorageRequest,
         payload: Bytes,
-    ) -> Result<()> {
-        let id = RequestId {
-            session: self.session,
-            channel: 0,
-            sequence: self.next(),
-        };
-        let mutation = Mutation::Write {
-            first: BlockIndex(0),
-            blocks: (payload.len() / BLOCK_BYTES) as u32,
-            last_length_bytes: BLOCK_SIZE_BYTES as u32,
-            conditions: Vec::new(),
-        };
+        tries: u64,
+    ) -> Result<StorageResponse> {
         for _ in 0..tries {
             if let Ok((head, epoch)) = self.head(chain) {
-                let request = StorageRequest::Mutate(MutateRequest {
-                    chain,
-                    epoch,
-                    chunk,
-                    id,
-                    level,
-                    sync: true,
-                    uncut_since: None,
-                    cut,
-                    mutation: mutation.clone(),
-                    volume: VolumeId::DEFAULT,
-                    warrant: None,
-                });
-                match self.port.ask(head, request, payload.clone()).await {
-                    Ok(_) => return Ok(()),
-                    Err(error) if error.code == ErrorCode::StaleInode => return Err(error),
+                match self.port.ask(head, request(epoch), payload.clone()).await {
+                    Ok((response, _)) => return Ok(response),
+                    Err(error) if FINAL.contains(&error.code) => return Err(error),
                     Err(_) => {}
                 }
             }
@@ -159,9 +156,57 @@ impl Mount {
         Err(ErrorCode::Timeout.into())
     }
 
+    /// A new request to write whole blocks from the first on, and to sync them.
+    pub(super) fn writing(
+        &self,
+        (chain, chunk): (ChainId, ChunkId),
+        (level, cut): (Level, CutEpoch),
+        blocks: u32,
+    ) -> MutateRequest {
+        MutateRequest {
+            chain,
+            epoch: Epoch(0),
+            chunk,
+            id: RequestId {
+                session: self.session,
+                channel: 0,
+                sequence: self.next(),
+            },
+            level,
+            sync: true,
+            uncut_since: None,
+            cut,
+            mutation: Mutation::Write {
+                first: BlockIndex(0),
+                blocks,
+                last_length_bytes: BLOCK_SIZE_BYTES as u32,
+                conditions: Vec::new(),
+            },
+            volume: VolumeId::DEFAULT,
+            warrant: None,
+        }
+    }
+
+    pub(super) async fn mutate(&self, request: &MutateRequest, payload: Bytes, tries: u64) -> Result<ChunkVersion> {
+        let in_epoch = |epoch| {
+            StorageRequest::Mutate(MutateRequest {
+                epoch,
+                ..request.clone()
+            })
+        };
+        match self.ask_head(request.chain, in_epoch, payload, tries).await? {
+            StorageResponse::Mutated { version } => Ok(version),
+            other => panic!("a write was answered with {other:?}"),
+        }
+    }
+
     pub(super) async fn write_copy(&self, place: (ChainId, ChunkId), payload: Bytes) -> Result<()> {
-        self.write(place, (Level::All, CutEpoch::NONE, MOVER_TRIES), payload)
-            .await
+        let request = self.writing(
+            place,
+            (Level::All, CutEpoch::NONE),
+            (payload.len() / BLOCK_BYTES) as u32,
+        );
+        self.mutate(&request, payload, MOVER_TRIES).await.map(drop)
     }
 
     /// Asks the members in turn, since one may have a damaged copy.
@@ -170,7 +215,7 @@ impl Mount {
         (chain, chunk): (ChainId, ChunkId),
         blocks: Range<u32>,
     ) -> Result<(Vec<BlockRun>, Bytes)> {
-        let (table, mut last) = (self.table(), ErrorCode::TooFewReplicas.into());
+        let (table, mut last) = (self.table(), Error::from(ErrorCode::TooFewReplicas));
         let info = table.chain(chain).unwrap();
         for member in info.serving() {
             let request = StorageRequest::Read {
@@ -190,6 +235,9 @@ impl Mount {
                 Ok((other, _)) => panic!("a read was answered with {other:?}"),
                 Err(error) => last = error,
             }
+        }
+        if last.code == ErrorCode::StaleInode {
+            self.count(Kind::RemovedFile).await;
         }
         Err(last)
     }

@@ -96,7 +96,7 @@ impl World {
             .then(|| format!("files are in use, or {orphans:?} are not purged: {:?}", self.files))
     }
 
-    /// The sessions of movers that have finished or crashed.
+    /// The sessions of movers that have finished or crashed, and of writers that have crashed.
     fn idle_sessions(&self) -> Vec<SessionId> {
         let idle = self
             .files
@@ -167,6 +167,9 @@ async fn end_sessions(port: &Port) {
                 .files
                 .busy
                 .retain(|_, it| it.is_none_or(|it| !sessions.contains(&it)));
+            for (_, (file, _)) in world.files.writers.extract_if(.., |_, it| sessions.contains(&it.1)) {
+                world.files.all[file].has_writer = false;
+            }
             world.files.ended.extend(sessions);
         })
         .await;
