@@ -238,6 +238,10 @@ impl World {
         let mut random = Random::new(draw);
         let disk = self.nodes[at].disk.clone();
         let soon = random.below(6);
+        self.nodes[at].is_spoiled |= matches!(
+            kind,
+            Kind::RotData | Kind::RotHeader | Kind::LostWrite | Kind::MisdirectedWrite
+        );
         match kind {
             Kind::RotData | Kind::RotHeader => {
                 let segments: Vec<_> = disk

@@ -35,6 +35,8 @@ pub(crate) struct Node {
     pub(crate) due: Vec<(Kind, u64)>,
     /// A sync of its disk will fail or has failed, so the node may condemn its store.
     pub(crate) sync_fails: bool,
+    /// Its disk may have lost or changed data unnoticed.
+    pub(crate) is_spoiled: bool,
     /// How often its condemned store had to be kept, because others did not have its data yet.
     pub(crate) waits: u32,
 }
@@ -60,6 +62,7 @@ impl Node {
             fetching: false,
             lossy: BTreeMap::new(),
             sync_fails: false,
+            is_spoiled: false,
             waits: 0,
             due: Vec::new(),
         }

@@ -56,6 +56,9 @@ impl World {
     /// Starts a process of the node on its disk.
     pub(crate) fn start(&mut self, at: usize) {
         let now = self.now;
+        if self.schedule.character.tiering {
+            self.lose_spoiled_last_server(at);
+        }
         let node = &mut self.nodes[at];
         node.incarnation += 1;
         let (store, rotten) = match open_store(&node.disk, node.id, node.incarnation) {

@@ -88,6 +88,7 @@ pub enum Kind {
     StrayShardRemoved,
     /// An administrator has given up a lost disk for which a replicated chain waited.
     LossAccepted,
+    SpoiledLastServer,
 }
 
 impl Kind {
@@ -151,6 +152,7 @@ impl Kind {
         Self::ShardMended,
         Self::StrayShardRemoved,
         Self::LossAccepted,
+        Self::SpoiledLastServer,
     ];
 }
 

@@ -95,7 +95,7 @@ async fn read_once(mount: &Mount, file: usize, found: &FileAttributes) -> Result
     Ok(values.into_iter().min().unwrap())
 }
 
-/// Like a mount, it asks whether the file has moved before it believes that data is missing.
+/// Like a mount, it asks whether the file was moved or cut before it believes that data is missing.
 async fn read(port: Port, (file, inode): (usize, InodeId), after_ms: u64) {
     let before = port.with(move |world| world.files.all[file]).await;
     let mount = Mount::new(port).await;
@@ -115,7 +115,9 @@ async fn read(port: Port, (file, inode): (usize, InodeId), after_ms: u64) {
         // A damaged replica is mended by a scrub, and those are simulated only for shards.
         let is_final =
             |code| code == ErrorCode::StaleInode || (code == ErrorCode::Corrupt && found.placement == Placement::Cold);
-        if now.data == found.data && outcome.as_ref().err().is_none_or(|error| is_final(error.code)) {
+        if (now.data, now.cut) == (found.data, found.cut)
+            && outcome.as_ref().err().is_none_or(|error| is_final(error.code))
+        {
             break outcome;
         }
         found = now;

@@ -11,6 +11,7 @@ use dfs_common::{
     ChainId, ChunkIndex, CutEpoch, DataId, InodeId, Result, Scheme, SessionId, StorageId, Tier, VolumeId,
 };
 use dfs_common::{ChainInfo, MemberState};
+use dfs_disk::SimDisk;
 use dfs_namespace::command::{ClusterEvent, CommandKind};
 use futures_util::future::join_all;
 
@@ -112,6 +113,18 @@ impl World {
         let (node, table) = (self.nodes[self.schedule.character.victim?].id, self.group.decided());
         let waits = |it: &ChainInfo| it.head().is_none() && it.state_of(node) == Some(MemberState::LastServer);
         (self.calm && table.replicated().any(waits)).then_some(node)
+    }
+
+    /// A spoiled disk with the only complete replica is lost as a whole. It would bring the chain
+    /// back with gaps, and the simulator lacks the service's merge of what other members have.
+    pub(crate) fn lose_spoiled_last_server(&mut self, at: usize) {
+        let (node, table) = (&mut self.nodes[at], self.group.decided());
+        let is_last =
+            |it: &ChainInfo| it.complete().eq([node.id]) || it.state_of(node.id) == Some(MemberState::LastServer);
+        if node.is_spoiled && table.replicated().any(is_last) {
+            (node.disk, node.is_spoiled) = (SimDisk::new(), false);
+            self.fired(Kind::SpoiledLastServer);
+        }
     }
 
     /// The orphans that no mover may have open.
