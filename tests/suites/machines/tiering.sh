@@ -1,6 +1,7 @@
 #!/bin/bash
 # Erasure coding on seven machines: the space, the speeds, each pair of machines down, damaged
-# shards, a lost machine, and power cuts during moves: tiering.sh [MIB [POWER_CUTS [PARTS]]]
+# shards, a lost machine, power cuts during moves, and `dfs recover`:
+# tiering.sh [MIB [POWER_CUTS [PARTS]]]
 #
 # Machines 1 to 3 have the metadata and the keys, 4 to 10 have a disk each, and 11 is a host.
 # shellcheck source-path=SCRIPTDIR disable=SC2016
@@ -160,4 +161,10 @@ if has power; then
     soon is_small
     echo "space after the power cuts: $(times_size "$(used)") times the size"
     speed=$(read_all cold)
+fi
+
+if has recover; then
+    off 2 3 4 5
+    says '0 are damaged, 0 unreadable, .* and 0 have holes' on 1 dfs recover --yes
+    on 1 'dfs mount mnt; for file in mnt/cold/*; do cat "$file"; done | wc -c' | grep -x $((MIB << 20))
 fi

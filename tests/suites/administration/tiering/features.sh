@@ -42,7 +42,7 @@ DFS_CLUSTER=alice.id/cluster.toml fails 'may not' dfs tier move alice/v/own --re
 dfs snapshot restore "$V" --name cold; anew cmp "$L/first/large" v/large
 
 dfs node drain storage-7 --wait; is "$(dfs node show storage-7 -o json | jq '.chains | length')" 0
-fails '6 machines' dfs node drain storage-6
+is "$(dfs class list -o json | jq '.[0].machines')" 6; fails '6 machines' dfs node drain storage-6
 stop storage-7; dfs verify "$V"; anew cmp "$L/first/large" v/large
 
 cp object "$V/secret"; dfs tier move "$V/secret" --erasure-coding; dfs snapshot create "$V" --name last; dfs shred "$V/secret"

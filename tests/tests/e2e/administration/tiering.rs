@@ -42,3 +42,9 @@ fn cold_files_survive_each_pair_of_machines_and_damage() {
 fn moves_survive_power_cuts() {
     crate::machines::script("tiering.sh 1024 40 power");
 }
+
+#[test]
+#[ignore = "long: cargo xtask long tiering"]
+fn a_recovery_keeps_cold_files_that_have_four_shards() {
+    crate::machines::script("tiering.sh 32 0 recover");
+}

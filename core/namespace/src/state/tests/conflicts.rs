@@ -3,6 +3,7 @@
 use dfs_common::conflict::{ConflictEntry, ConflictId, ConflictState, Divergence, MAX_RESOLVED, Resolution, Verdict};
 use dfs_common::policy::{ConflictPolicy, PolicyChange};
 use dfs_common::wire::namespace::{NamespaceOp, NewData, NewKey};
+use dfs_common::wire::tiering::MoveStep;
 use dfs_common::{
     BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVector, ChunkVersion, DataId, Epoch, Error, ErrorCode, HybridClock,
     InodeId, StorageId,
@@ -81,6 +82,25 @@ impl Bench {
         self.change(NamespaceOp::SetPolicy { inode, change }).unwrap();
         inode
     }
+}
+
+#[test]
+fn only_an_open_conflict_keeps_a_file_from_moving() {
+    let mut bench = Bench::new();
+    bench.submit(CommandKind::Finalize(37));
+    let inode = bench.file_with(TOP, "file", ConflictPolicy::KeepBoth);
+    let begin = |bench: &mut Bench| {
+        let change = bench.stat(inode).unwrap().change;
+        let step = MoveStep::Begin(bench.state.routing().default_table.unwrap());
+        bench.change(NamespaceOp::Move { inode, change, step })
+    };
+    let Verdict::Keep(id) = bench.diverged(divergence(inode, 5, &[(0, 1)])) else {
+        panic!("it is to be kept");
+    };
+    bench.reconciled(inode, Some(id));
+    assert!(begin(&mut bench).unwrap_err().detail.contains("conflicts"));
+    bench.resolve(inode, id, Resolution::Current).unwrap();
+    begin(&mut bench).unwrap();
 }
 
 #[test]
