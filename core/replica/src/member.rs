@@ -130,14 +130,16 @@ impl Member {
     pub fn retire(&mut self, epoch: Epoch, now_ms: u64) {
         if epoch == self.epoch() && self.retired.is_none_or(|(retired, _)| retired != epoch) {
             self.retired = Some((epoch, now_ms));
+            self.core.resting.is_urgent = true;
         }
     }
 
     /// Whether this node has stopped serving in the current epoch, and its pending work has ended
-    /// or has had enough time to end.
+    /// or has had enough time to end. A head's work includes letting the chain rest.
     fn has_retired(&self, now_ms: u64) -> bool {
+        let is_done = || self.is_idle() && !self.core.has_incomplete_members();
         self.retired.is_some_and(|(epoch, since_ms)| {
-            epoch == self.epoch() && (self.is_idle() || now_ms >= since_ms.saturating_add(RETIRE_WITHIN_MS))
+            epoch == self.epoch() && (is_done() || now_ms >= since_ms.saturating_add(RETIRE_WITHIN_MS))
         })
     }
 

@@ -63,13 +63,19 @@ impl ReplicaCore {
             && !config.rest.is_resting()
     }
 
+    /// Whether this is a head that knows of serving members which are not complete.
+    pub(super) fn has_incomplete_members(&self) -> bool {
+        let serving = self.config.as_ref().map_or(0, |config| config.serving().count());
+        self.is_head() && serving > dfs_common::chain::COMPLETE_MEMBERS && !self.resting.reported.is_resting()
+    }
+
     pub(super) fn rest_if_idle(&mut self, now: Now) {
         if !self.may_begin_rest() {
             return;
         }
         if !self.is_idle() || !self.ranges.is_empty() {
             self.resting.quiet_since_ms = now.ms;
-        } else if now.ms >= self.resting.quiet_since_ms.saturating_add(REST_AFTER_MS) {
+        } else if self.resting.is_urgent || now.ms >= self.resting.quiet_since_ms.saturating_add(REST_AFTER_MS) {
             if planted::is(Bug::RestUnflushed) {
                 return self.report_rest(self.resting.reported.next());
             }

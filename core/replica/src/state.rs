@@ -137,6 +137,8 @@ pub(super) struct RestState {
     pub(super) quiet_since_ms: u64,
     /// The sync after which this head may report that the chain rests.
     pub(super) flush: Option<u64>,
+    /// The head has stopped serving, and writers wait until the chain rests.
+    pub(super) is_urgent: bool,
 }
 
 impl RestState {
@@ -145,6 +147,7 @@ impl RestState {
             reported: Rest(0),
             quiet_since_ms: now.ms,
             flush: None,
+            is_urgent: false,
         }
     }
 }

@@ -108,7 +108,7 @@ impl ReplicaCore {
     /// Whether ticks may be rare until the next request or configuration.
     #[must_use]
     pub fn is_quiet(&self) -> bool {
-        self.is_idle() && !self.has_timers() && self.unreported.in_flight.is_none()
+        self.is_idle() && !self.has_timers() && self.unreported.in_flight.is_none() && !self.resting.is_urgent
     }
 
     fn neighbour(&mut self, now: Now, sender: Sender, request: NeighbourRequest, store: &dyn StoreView) {

@@ -157,6 +157,13 @@ impl Cluster<'_> {
             assert!(*self.received == *routing, "the differences give another table");
         }
         let next = self.nodes.get_mut(&node).unwrap();
+        let is_headed = |it: &&(ChainId, _)| routing.chain(it.0).is_some_and(|info| info.head() == Some(node));
+        next.rests = answer
+            .retire
+            .iter()
+            .filter(is_headed)
+            .map(|&(chain, epoch)| (chain, epoch, dfs_common::Rest(1)))
+            .collect();
         (next.routing, next.retired) = (routing.version, answer.retire);
     }
 

@@ -5,11 +5,15 @@
 //! tells it to stop serving in this configuration (`retire`). The member stops for good, finishes
 //! the requests in flight, and confirms that (`retired`). Only then does it leave. If the plan has
 //! changed by then, the chain gets a new epoch, in which the member serves again.
+//!
+//! If one of the first two members simply left, the other would have the only complete copy until
+//! the chain has settled. So the head retires with it, and lets the chain rest first.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use dfs_common::chain::COMPLETE_MEMBERS;
 use dfs_common::wire::meta::Heartbeat;
-use dfs_common::{ChainId, ChainInfo, Epoch, MemberState, RoutingTable, StorageId};
+use dfs_common::{ChainId, ChainInfo, Epoch, MemberState, Rest, RoutingTable, StorageId};
 
 use super::super::clock::Moment;
 use dfs_chain::{Move, SPARE_AFTER_MS, plan_moves, plan_rotation};
@@ -24,6 +28,10 @@ const PLAN_EVERY_MS: u64 = 100;
 /// A plan reads every chain, so a large cluster gets one less often.
 const CHAINS_A_MS: u64 = 32;
 
+/// Epochs in which a chain may fail to rest before its member leaves all the same. The member may
+/// be what keeps it busy, because its disk is full.
+const TRIES_TO_REST: usize = 5;
+
 /// The moves in progress; see the module documentation.
 #[derive(Debug)]
 pub struct Moves {
@@ -35,7 +43,10 @@ pub struct Moves {
     /// Since when this leader has missed a node.
     away: BTreeMap<StorageId, Moment>,
     retire: BTreeMap<StorageId, Vec<(ChainId, Epoch)>>,
-    retired: BTreeMap<StorageId, Vec<(ChainId, Epoch)>>,
+    /// With the rest that the node, as head, has reported in the same heartbeat.
+    retired: BTreeMap<StorageId, BTreeMap<(ChainId, Epoch), Rest>>,
+    /// The epochs in which a chain that is to lose a member did not come to rest.
+    restless: BTreeMap<ChainId, BTreeSet<Epoch>>,
 }
 
 impl Moves {
@@ -48,6 +59,7 @@ impl Moves {
             away: BTreeMap::new(),
             retire: BTreeMap::new(),
             retired: BTreeMap::new(),
+            restless: BTreeMap::new(),
         }
     }
 
@@ -69,7 +81,11 @@ impl Moves {
         if heartbeat.retired.is_empty() {
             self.retired.remove(&heartbeat.node);
         } else {
-            self.retired.insert(heartbeat.node, heartbeat.retired.clone());
+            let mut retired: BTreeMap<_, _> = heartbeat.retired.iter().map(|&it| (it, Rest(0))).collect();
+            for &(chain, epoch, rest) in &heartbeat.rests {
+                retired.entry((chain, epoch)).and_modify(|it| *it = rest);
+            }
+            self.retired.insert(heartbeat.node, retired);
         }
     }
 
@@ -96,16 +112,17 @@ impl Moves {
         self.retire.clear();
         let mut events = Vec::new();
         let moves = plan_moves(routing, &missed, full);
+        self.restless.retain(|chain, _| {
+            routing
+                .chain(*chain)
+                .is_some_and(|it| it.members.len() > chain.copies())
+        });
         for planned in self.or_rotation(now, moves, routing) {
             match planned {
                 Move::Join { chain, epoch, node } => events.push(ClusterEvent::Join { chain, epoch, node }),
-                Move::Leave { chain, epoch, node } => {
-                    let serves =
-                        routing.chain(chain).and_then(|info| info.state_of(node)) == Some(MemberState::Serving);
-                    if !serves || self.has_retired(node, chain, epoch) {
-                        events.push(ClusterEvent::Leave { chain, epoch, node });
-                    } else {
-                        self.retire.entry(node).or_default().push((chain, epoch));
+                Move::Leave { chain, node, .. } => {
+                    if let Some(info) = routing.chain(chain) {
+                        self.leave(info, node, &mut events);
                     }
                 }
                 Move::Rotate { chain, epoch } => {
@@ -122,6 +139,35 @@ impl Moves {
         }
         self.renew(routing, &mut events);
         events
+    }
+
+    fn leave(&mut self, info: &ChainInfo, node: StorageId, events: &mut Vec<ClusterEvent>) {
+        let (chain, epoch) = (info.id, info.epoch);
+        let is_counted = info.serving().take(COMPLETE_MEMBERS).any(|it| it == node);
+        let head = info
+            .head()
+            .filter(|_| is_counted && info.serving().count() > COMPLETE_MEMBERS);
+        let retiring: Vec<_> = info.serving().filter(|&it| it == node || Some(it) == head).collect();
+        if !retiring.iter().all(|&it| self.has_retired(it, chain, epoch)) {
+            for member in retiring {
+                self.retire.entry(member).or_default().push((chain, epoch));
+            }
+            return;
+        }
+        if let Some(&reported) = head.and_then(|head| self.retired.get(&head)?.get(&(chain, epoch))) {
+            let rest = info.rest.max(reported);
+            if !rest.is_resting() {
+                let failures = self.restless.entry(chain).or_default();
+                failures.insert(epoch);
+                if failures.len() < TRIES_TO_REST {
+                    // `renew` lets the chain serve again.
+                    return;
+                }
+            } else if rest != info.rest {
+                events.push(ClusterEvent::Rest { chain, epoch, rest });
+            }
+        }
+        events.push(ClusterEvent::Leave { chain, epoch, node });
     }
 
     /// Plans a rotation of heads if there has been nothing else to do for a while.
@@ -142,19 +188,22 @@ impl Moves {
     fn has_retired(&self, node: StorageId, chain: ChainId, epoch: Epoch) -> bool {
         self.retired
             .get(&node)
-            .is_some_and(|retired| retired.contains(&(chain, epoch)))
+            .is_some_and(|retired| retired.contains_key(&(chain, epoch)))
     }
 
-    /// Gives a new epoch to chains whose member stopped serving although it does not have to leave.
+    /// Gives a new epoch to chains whose member has stopped serving, if nobody leaves after all.
     fn renew(&self, routing: &RoutingTable, events: &mut Vec<ClusterEvent>) {
         for (&node, retired) in &self.retired {
-            for &(chain, epoch) in retired {
+            for &(chain, epoch) in retired.keys() {
                 let present = routing
                     .chain(chain)
                     .is_some_and(|info| info.epoch == epoch && info.state_of(node) == Some(MemberState::Serving));
-                let leaves = ClusterEvent::Leave { chain, epoch, node };
-                let rotates = ClusterEvent::Rotate { chain, epoch };
-                if present && !events.contains(&leaves) && !events.contains(&rotates) {
+                let is_wanted = self.retire.get(&node).is_some_and(|it| it.contains(&(chain, epoch)));
+                let ends_epoch = |event: &ClusterEvent| {
+                    matches!(*event, ClusterEvent::Leave { chain: of, .. } | ClusterEvent::Rotate { chain: of, .. }
+                        | ClusterEvent::Renew { chain: of, .. } if of == chain)
+                };
+                if present && !is_wanted && !events.iter().any(ends_epoch) {
                     events.push(ClusterEvent::Renew { chain, epoch });
                 }
             }
@@ -336,6 +385,48 @@ mod tests {
         assert!(world.fold().contains(&leave));
         assert_eq!(world.routing.chains[&chain].state_of(node), None);
         assert_eq!(world.asked(), []);
+    }
+
+    /// Drains the member at this position. Returns it and the head.
+    fn drain(world: &mut World, chain: ChainId, position: usize) -> (StorageId, StorageId) {
+        let members: Vec<_> = world.routing.chains[&chain].serving().collect();
+        dfs_chain::administer(&mut world.routing, members[position], NodeAction::Drain).unwrap();
+        (members[position], members[0])
+    }
+
+    #[test]
+    fn a_chain_keeps_two_complete_members_when_one_of_the_first_two_leaves() {
+        for position in 0..2 {
+            let (mut world, chain, epoch) = World::with_four();
+            let (node, head) = drain(&mut world, chain, position);
+            world
+                .moves
+                .heard(&says(node, Vec::from_iter((node != head).then_some((chain, epoch)))));
+            world.fold();
+            assert_eq!(world.routing.chains[&chain].epoch, epoch, "the head still serves");
+            assert!(world.asked().contains(&(head, chain, epoch)));
+            world.moves.heard(&Heartbeat {
+                rests: vec![(chain, epoch, Rest(1))],
+                ..says(head, vec![(chain, epoch)])
+            });
+            world.fold();
+            let after = &world.routing.chains[&chain];
+            assert_eq!((after.state_of(node), after.complete().count()), (None, 2));
+        }
+    }
+
+    #[test]
+    fn a_chain_that_does_not_rest_serves_again_and_loses_its_member_only_in_the_end() {
+        let (mut world, chain, _) = World::with_four();
+        let (head, _) = drain(&mut world, chain, 0);
+        for _ in 0..TRIES_TO_REST {
+            let before = world.routing.chains[&chain].clone();
+            assert_eq!(before.head(), Some(head));
+            world.moves.heard(&says(head, vec![(chain, before.epoch)]));
+            world.fold();
+            assert!(world.routing.chains[&chain].epoch > before.epoch);
+        }
+        assert_eq!(world.routing.chains[&chain].state_of(head), None);
     }
 
     #[test]
