@@ -98,7 +98,7 @@ fn only_an_open_conflict_keeps_a_file_from_moving() {
         panic!("it is to be kept");
     };
     bench.reconciled(inode, Some(id));
-    assert!(begin(&mut bench).unwrap_err().detail.contains("conflicts"));
+    assert_eq!(begin(&mut bench).unwrap_err(), ErrorCode::ConditionFailed);
     bench.resolve(inode, id, Resolution::Current).unwrap();
     begin(&mut bench).unwrap();
 }
