@@ -1,4 +1,4 @@
-//! Begins the deeds on files, and has their readers and movers. Each deed is a task, so they overlap.
+//! Begins the deeds on files, and has readers and movers. Each deed is a task, so they overlap.
 
 use dfs_common::inline::Placement;
 use dfs_common::ranges::ByteRanges;
