@@ -16,6 +16,11 @@ MIB = 1 << 20
 SHUT_DOWN = (0x8004587D, struct.pack("I", 2))
 
 
+def list_of(directory: Path) -> Path:
+    """On the host's own disk, since a replicated file may have to wait when two machines fail."""
+    return Path(f"{directory.name}.json")
+
+
 def write(directory: Path, mebibytes: int) -> None:
     """Files of 100 kB to 64 MiB. Each is named by its checksum."""
     dice, left = random.Random(mebibytes), mebibytes * MIB
@@ -27,12 +32,12 @@ def write(directory: Path, mebibytes: int) -> None:
             file.write(content)
             os.fsync(file.fileno())
         left -= size
-    directory.with_suffix(".json").write_text(json.dumps(os.listdir(directory)))
+    list_of(directory).write_text(json.dumps(os.listdir(directory)))
 
 
 def check(directory: Path) -> None:
     """Prints MiB/s."""
-    names, began, total = json.loads(directory.with_suffix(".json").read_text()), time.monotonic(), 0
+    names, began, total = json.loads(list_of(directory).read_text()), time.monotonic(), 0
     for name in names:
         size = checksum = 0
         with (directory / name).open("rb", buffering=0) as file:

@@ -91,7 +91,7 @@ if has pairs; then
             speed=$(read_all cold)
             echo "without m$first and m$second: $speed MiB/s"
             restart "$second"
-            # Otherwise the next machine would be the third that the replicated files lose.
+            # Otherwise the next machine would be the third that is away.
             soon is_whole_without "$first"
         done
         restart "$first"
