@@ -1,4 +1,4 @@
-//! Tests truncation epochs and evicted sessions at a head with a real store.
+//! Tests one member with a real store: truncation epochs, evicted sessions, and its retirement.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -19,7 +19,7 @@ use dfs_common::{
 use dfs_disk::SimDisk;
 
 use dfs_replica::{
-    Answer, Effect, Input, Member, Message, NeighbourRequest, Now, ReadAsk, Sender, StoreWork, WaiterId,
+    Answer, Effect, Input, Member, Message, NeighbourRequest, Now, ReadAsk, Reports, Sender, StoreWork, WaiterId,
 };
 use dfs_storage::member_store::{Surroundings, View, execute};
 use dfs_storage::store::{ChunkStore, StoreOptions};
@@ -82,6 +82,23 @@ fn write(block: u32) -> Mutation {
     }
 }
 
+fn chain_among(epoch: u64, nodes: &[u32]) -> ChainInfo {
+    let member = |&node| ChainMember {
+        node: StorageId(node),
+        state: MemberState::Serving,
+        complete_until: Epoch(0),
+    };
+    ChainInfo {
+        id: CHAIN,
+        epoch: Epoch(epoch),
+        settled: true,
+        rest: Rest::default(),
+        headed: Epoch(1),
+        revived: Epoch(1),
+        members: nodes.iter().map(member).collect(),
+    }
+}
+
 impl Head {
     fn new() -> Self {
         let options = StoreOptions::new(ClusterId([7; 16]), StorageId(1), 1 << 30);
@@ -105,20 +122,7 @@ impl Head {
     }
 
     fn configure_among(&mut self, epoch: u64, nodes: &[u32]) {
-        let member = |&node| ChainMember {
-            node: StorageId(node),
-            state: MemberState::Serving,
-            complete_until: Epoch(0),
-        };
-        self.step(Input::Configure(ChainInfo {
-            id: CHAIN,
-            epoch: Epoch(epoch),
-            settled: true,
-            rest: Rest::default(),
-            headed: Epoch(1),
-            revived: Epoch(1),
-            members: nodes.iter().map(member).collect(),
-        }));
+        self.step(Input::Configure(chain_among(epoch, nodes)));
     }
 
     fn step(&mut self, input: Input) {
@@ -456,6 +460,29 @@ fn a_removal_is_not_stable_while_an_older_write_is_still_forwarded() {
     assert_eq!(middle.answer(waiters[1]), None);
     middle.step(older.then.input(Ok(stable.clone())));
     assert_eq!(middle.answer(waiters[1]), Some(Ok(stable)));
+}
+
+#[test]
+fn a_head_has_all_members_synced_before_it_says_that_it_has_retired() {
+    let (mut head, nodes, epoch) = (Head::new(), [1, 2, 3, 4], Epoch(2));
+    head.configure_among(2, &nodes);
+    let reports = |head: &Head, after_ms| {
+        let mut reports = Reports::default();
+        reports.add(&chain_among(2, &nodes), &head.member, head.ms + after_ms);
+        (reports.retired, reports.rests)
+    };
+    head.member.retire(epoch, head.ms);
+    head.step(Input::Tick);
+    head.run();
+    let [sync] = <[Message; 1]>::try_from(std::mem::take(&mut head.sent)).unwrap();
+    assert!(matches!(
+        sync.request,
+        StorageRequest::ForwardSync { level: Level::All, .. }
+    ));
+    assert_eq!(reports(&head, 0), (vec![], vec![]));
+    assert_eq!(reports(&head, 500), (vec![(CHAIN, epoch)], vec![]), "it gives up");
+    head.step(sync.then.input(Ok(StorageResponse::Synced)));
+    assert_eq!(reports(&head, 0), (vec![(CHAIN, epoch)], vec![(CHAIN, epoch, Rest(1))]));
 }
 
 #[test]
