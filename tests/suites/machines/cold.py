@@ -1,10 +1,8 @@
-"""The steps of tiering.sh: cold.py write DIR MIB | check DIR | rot DIR | shut-down DIR | count METRIC."""
+"""The steps of tiering.sh: cold.py write DIR MIB | check DIR | rot DIR | count METRIC."""
 
-import fcntl
 import json
 import os
 import random
-import struct
 import sys
 import time
 import urllib.request
@@ -12,8 +10,6 @@ import zlib
 from pathlib import Path
 
 MIB = 1 << 20
-# EXT4_IOC_SHUTDOWN, with the flag that flushes nothing.
-SHUT_DOWN = (0x8004587D, struct.pack("I", 2))
 
 
 def list_of(directory: Path) -> Path:
@@ -58,10 +54,6 @@ def rot(directory: Path) -> None:
                     os.pwrite(file.fileno(), bytes([found[0] ^ 16]), at)
 
 
-def shut_down(directory: Path) -> None:
-    fcntl.ioctl(os.open(directory, os.O_RDONLY), *SHUT_DOWN)
-
-
 def count(metric: str) -> None:
     with urllib.request.urlopen("http://127.0.0.1:9100/metrics", timeout=30) as answer:
         lines = answer.read().decode().splitlines()
@@ -75,4 +67,4 @@ if __name__ == "__main__":
     elif step == "count":
         count(subject)
     else:
-        {"check": check, "rot": rot, "shut-down": shut_down}[step](Path(subject))
+        {"check": check, "rot": rot}[step](Path(subject))

@@ -6,29 +6,12 @@
 # Machines 1 to 3 have the metadata and the keys, 4 to 10 have a disk each, and 11 is a host.
 # shellcheck source-path=SCRIPTDIR disable=SC2016
 . "$(dirname "$0")/machines.sh"
+. "$HERE/drives.sh"
 
 MIB=${1:-4096} CUTS=${2:-40} PARTS=${3:-speed,pairs,damage,loss,power}
-DISKS=(4 5 6 7 8 9 10) HOST=11 PATIENCE=600
+DISKS=(4 5 6 7 8 9 10) HOST=11 PATIENCE=600 DRIVE_MIB=$((MIB + 3000))
 has() { [[ ,$PARTS, = *,$1,* ]]; }
 
-# Only a file system of its own forgets what was not synced.
-attach() {
-    [ -e "$T/$1/srv/image" ] || on "$1" "truncate -s $((MIB + 3000))M image; mkfs.ext4 -qF -m 0 image"
-    on "$1" 'mkdir -p drive; mount -o loop image drive; mkdir -p drive/{servers,data}
-        mount --bind drive/servers /var/lib/dfs; mount --bind drive/data disk1'
-}
-is_detached() { [ -z "$(losetup --associated "$T/$1/srv/image")" ]; }
-cut_power() {
-    local n
-    for n; do switch ip link set "v$n" down; done
-    for n; do on "$n" 'kill -STOP -1; python3 cold.py shut-down drive'; done
-    off "$@"
-    for n; do soon is_detached "$n"; done
-}
-boot() { local n; up "$@"; for n; do attach "$n"; cp "$HERE/cold.py" "$T/$n/srv"; done; }
-restart() { local n; boot "$@"; for n; do on "$n" dfs machine start > /dev/null & done; wait_for_new_jobs; }
-wait_for_new_jobs() { local job; for job in $(jobs -pr); do [[ " ${LOAD:-} ${MOVER:-} " = *" $job "* ]] || wait "$job"; done; }
-is_whole() { holds 1 'all(.chains[].members[]; .state == "serving") and all(.storage[]; .state == "up")'; }
 is_whole_without() {
     holds 1 '(.storage[] | select(.machine == "m'"$1"'").name) as $down
         | all(.chains[].members[] | select(.name != $down); .state == "serving" and .complete)'
@@ -47,7 +30,7 @@ read_all() { on $HOST "umount mnt; dfs mount mnt; python3 cold.py check mnt/$1";
 
 boot 1 2 3 "${DISKS[@]}"
 up $HOST
-cp "$HERE/cold.py" "$T/$HOST/srv"
+for n in "${DISKS[@]}" $HOST; do cp "$HERE/cold.py" "$T/$n/srv"; done
 token=$(on 1 dfs bootstrap --no-disk --count 10)
 for n in 2 3; do on $n dfs join "$token" --no-disk > /dev/null; done
 for n in "${DISKS[@]}"; do on "$n" dfs join "$token" --disk disk1 > /dev/null; done
@@ -123,7 +106,6 @@ if has loss; then
     echo "it read $(($(counted dfs_shard_repair_read_bytes) - before >> 20)) MiB from other machines," \
         "and wrote $(($(counted dfs_shard_rebuilt_bytes) - written >> 20)) MiB"
     unload $HOST
-    LOAD=
     off 4 5
     speed=$(read_all cold)
     echo "rebuilt, and without two more machines: $speed MiB/s"
