@@ -17,13 +17,14 @@ soon is_in "$M/records/old" 'hdd replicas'; soon is_in "$M/records/older" 'any e
 is_in "$M/records/new" 'ssd replicas'; is_in "$M/records/kept/older" 'ssd replicas'
 soon says '2 of 4 files' dfs tier status
 says 'set-policy.*class ssd' dfs audit search; says 'set-class.*storage-1: ssd' dfs audit search
-is "$(dfs status | grep -c '^100000[0-9] ' || true)" 0
+is "$(dfs status | grep -c '^1000[0-9][0-9][0-9] ' || true)" 0
 
-# The member that is away may have writes at ONE, which a move would leave behind.
+# A head that is away may have writes at ONE, which a move would leave behind.
 mkdir "$M/lone"; dfs policy set "$M/lone" --class ssd --write one; write lone/file 3000000
-stop storage-2; raised CHAIN_DEGRADED; fails 'writes at ONE' dfs tier move "$M/lone" --to hdd
-says '^100000[0-9] ' dfs status
-start storage-2; soon whole; soon dfs tier move "$M/lone" --to hdd; rm -r "$M/lone"
+head=$(dfs where "$M/lone/file" -o json | jq -r '.chunks[0].chain.members[0].name')
+stop "$head"; raised CHAIN_DEGRADED; fails 'writes at ONE' dfs tier move "$M/lone" --to hdd
+says '^1000[0-9][0-9][0-9] ' dfs status
+start "$head"; soon whole; soon dfs tier move "$M/lone" --to hdd; rm -r "$M/lone"
 
 write records/interrupted 9000000
 fails stopped timeout -s INT 5 dfs tier move "$M/records/interrupted" --to hdd --limit 1MiB
