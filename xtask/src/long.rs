@@ -152,6 +152,12 @@ const ALL: &[Long] = &[
         },
     },
     Long {
+        name: "soak",
+        takes: "6 hours",
+        what: "all features on one kept cluster, with a fault every minute: MINUTES, as often as you like, and then finish",
+        run: testing::soak,
+    },
+    Long {
         name: "posix",
         takes: "some hours",
         what: "fsx, stress-ng, CPython, git, SQLite, pgbench, 2 and 200 mounts, a million files; or tests by name",

@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 
 use crate::build::TestBuild::{self, Gate, Quick};
 use crate::build::shipped_program;
-use crate::run::{cargo, root, run, target};
+use crate::run::{cargo, command, root, run, target};
 use crate::steps::Lane;
 use crate::tools;
 
@@ -132,6 +132,19 @@ pub(crate) fn ignored_end_to_end() -> Result<Command> {
         .env("DFS_BINARY", shipped_program()?)
         .env("DFS_TEST_LOGS", target().join("failures"));
     Ok(tests)
+}
+
+pub(crate) fn soak(more: &[String]) -> Result<()> {
+    install_tools()?;
+    let program = shipped_program()?;
+    run(&mut cargo(
+        "build --release --locked --package dfs-cli --package dfs-payments --bin payments",
+    ))?;
+    let mut soak = command("bash", "tests/suites/machines/soak.sh");
+    run(soak
+        .args(more)
+        .env("DFS_BINARY", program)
+        .env("PAYMENTS", target().join("release/payments")))
 }
 
 pub(crate) fn planted_in_byzantine_mode() -> Command {

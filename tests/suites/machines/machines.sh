@@ -3,10 +3,11 @@
 # processes and host name, and its own /etc, /usr, /var/lib and /srv, which survive a power cut.
 # Machine N is mN at 10.0.0.N and fd00::N, on a bridge with an MTU of 1500 and no route out.
 #
-# The machines run $DFS_BINARY, or install $DFS_PACKAGE if that is set.
+# The machines run $DFS_BINARY, or install $DFS_PACKAGE if that is set. They live in the directory
+# $KEPT if that is set, and otherwise end with the script.
 set -eEuo pipefail
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-T=$(mktemp -d /var/tmp/dfs-machines.XXXXXX)
+T=${KEPT:-$(mktemp -d /var/tmp/dfs-machines.XXXXXX)}
 DFS_BINARY=$(readlink -f "$DFS_BINARY")
 
 finish() {
@@ -20,7 +21,7 @@ finish() {
     fi
     for machine in "$T"/[0-9]*/ "$T/switch"; do off "$(basename "$machine")"; done
     awk -v below="$T/" 'index($2, below) == 1 {print $2}' /proc/mounts | xargs -r umount -l
-    rm -rf "$T"
+    [ -n "${KEPT:-}" ] || rm -rf "$T"
 }
 trap finish EXIT
 trap 'echo "failed in line $LINENO: $BASH_COMMAND" >&2' ERR
