@@ -5,7 +5,7 @@
 # next one begins by reading everything. `finish` judges all runs, and removes the files and the cluster.
 #
 # Machines 1 to 7 have a disk each, 8 is a host with the services, 9 has a user's two mounts and a
-# second gateway, and 10 is the standby. No fault ends a process on 1, 4 or 8, so that leaks show.
+# second gateway, and 10 is the standby. No fault ends a mount, or a server on 1 or 4, so that leaks show.
 # shellcheck source-path=SCRIPTDIR disable=SC2016
 export KEPT=${KEPT:-/var/tmp/dfs-soak}
 mkdir -p "$KEPT"

@@ -7,7 +7,7 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
-# Those on which no fault ends a process, and the user's.
+# Those whose servers no fault ends, and those of the clients.
 MACHINES = ("1", "4", "8", "9")
 JUDGED_FROM_MINUTES = 60
 # The last third of the samples may exceed the middle third by this factor and this amount.
