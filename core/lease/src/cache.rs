@@ -305,8 +305,10 @@ impl NamespaceCache {
         let mut touched: Vec<InodeId> = op.parents().chain(op.subject()).collect();
         let Some(answer) = answer else {
             if op.names().next().is_some() {
-                // It may have removed or moved an inode that only the leader knows.
+                // It may have removed or moved an inode that only the leader knows, and of which an
+                // earlier answer is still on its way.
                 self.known.clear();
+                self.events.record_all();
             }
             for inode in touched {
                 self.forget(inode);

@@ -715,6 +715,23 @@ fn an_answer_from_before_an_own_change_is_not_cached() {
 }
 
 #[test]
+fn an_answer_from_before_an_own_unlink_of_unknown_outcome_is_not_cached() {
+    let read = NamespaceRead::GetAttributes { inode: FILES[0] };
+    let mut table = LeaseTable::new(1, 0, []);
+    let question = join(&mut table, 0, 5_000, &[]);
+    let mut cache = NamespaceCache::default();
+    cache.recall(&table.answer(5_000, question.session));
+    let asked = cache.now();
+    let mark = table.reading();
+    let grant = table.grant(5_000, question.session, mark, FILES).unwrap();
+    // Only the leader knows which file had the name.
+    cache.changed(cache.now(), &op_of(0), None, |_| false);
+    let old = Ok(NamespaceAnswer::Attributes(attributes(FILES[0], 1)));
+    cache.learn(asked, &grant, [(&read, &old)], |_| false);
+    assert_eq!(cache.read(&read), None);
+}
+
+#[test]
 fn a_change_that_others_overtook_is_not_leased_with_its_answer() {
     let mut table = LeaseTable::new(1, 0, []);
     let _ = join(&mut table, 0, 5_000, &[]);
