@@ -465,7 +465,7 @@ fn report(cluster: &DevCluster, health: Health) -> Outcome {
     if health == Health::Ok {
         return Ok(Code::Ok);
     }
-    output::line("mounted, but not all replicas are in sync yet; see: dfs chain watch --until-healthy");
+    output::line("mounted, but not healthy; see why: dfs health detail");
     Ok(Code::Degraded)
 }
 
