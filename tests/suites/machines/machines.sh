@@ -24,7 +24,7 @@ finish() {
     [ -n "${KEPT:-}" ] || rm -rf "$T"
 }
 trap finish EXIT
-trap 'echo "failed in line $LINENO: $BASH_COMMAND" >&2' ERR
+trap 'echo "failed with $? in line $LINENO, called from ${BASH_LINENO[*]}: $BASH_COMMAND${FUNCNAME:+ ($FUNCNAME $*)}" >&2' ERR
 
 switch() { nsenter -t "$(cat "$T/switch/pid")" -n "$@"; }
 

@@ -3,8 +3,9 @@
 
 strike() {
     local kinds=(kill power pause cable loss leader service pair) mortal=(2 3 5 6 7)
-    RANDOM=$1
-    local kind=${kinds[$1 % ${#kinds[@]}]} any=$((1 + RANDOM % 7)) at=$((RANDOM % 5))
+    # The first values of $RANDOM hardly differ between seeds that follow each other.
+    local dice=$((16#$(sha256sum <<< "$1" | head -c 8)))
+    local kind=${kinds[$1 % ${#kinds[@]}]} any=$((1 + dice % 7)) at=$((dice / 7 % 5))
     local victim=${mortal[at]}
     case $kind in
         kill)
@@ -12,7 +13,8 @@ strike() {
             ;;
         power) cut_power "$victim"; sleep 15; restart "$victim" 2> /dev/null ;;
         pair)
-            local second=${mortal[2 + (at + 1) % 3]}
+            # Machines 2 and 3 together are a majority of the metadata servers.
+            local second=${mortal[2 + dice / 35 % 3]}
             [ "$second" != "$victim" ] || second=2
             victim="$victim $second"
             # shellcheck disable=SC2086 # Two machines.

@@ -10,7 +10,8 @@ declare -A MACHINE_OF=()
 mount_all() {
     on 8 dfs mount mnt
     on 9 'mkdir -p one two; for at in one two; do dfs mount --cluster alice/cluster.toml $at; done'
-    on 10 dfs dev up mnt --data standby > /dev/null
+    # The standby is degraded if it has fallen behind since the last run.
+    on 10 'dfs dev up mnt --data standby || [ $? = 3 ]' > /dev/null
 }
 
 found_cluster() {
