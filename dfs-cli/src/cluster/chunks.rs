@@ -39,7 +39,7 @@ pub(crate) fn print(view: &WhereView) {
         if view.chunks.is_empty() {
             return;
         }
-        output::line("what was written since the encoding has replicas:");
+        output::line("changes since the encoding go to these replicas:");
     }
     Columns::of(&view.chunks)
         .if_empty("no chunks: it has no data of its own")

@@ -31,6 +31,7 @@ fn print_one(detail: &VolumeDetail) {
             "levels",
             format!("read {}, write {}", detail.read_level, detail.write_level),
         ),
+        ("class", dfs_common::ClassName::text_of(detail.class)),
         (
             "opens",
             if it.records_opens { "recorded" } else { "not recorded" }.to_owned(),

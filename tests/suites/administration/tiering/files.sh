@@ -6,6 +6,7 @@
 mkdir "$M/v"; fails '6 machines' dfs tier move "$M/v" --erasure-coding; rmdir "$M/v"
 . "$SCRIPTS/lib/tiers.sh"
 V=$M/v; dfs volume create "$V" --class ssd --bytes 1G; fails 'class nvme' dfs policy set "$V" --class nvme
+says 'class.* ssd' dfs volume show "$V"
 head -c 9000000 /dev/urandom > large; cp large "$V/large"; cp large "$V/written"; echo small > "$V/small"
 is_in "$V/large" 'ssd replicas'; fails 'replicas need 3' dfs class assign hdd storage-1
 is "$(dfs where "$V/large" -o json | jq -c '[.chunks[].chain.members[].name] | unique')" '["storage-1","storage-2","storage-3"]'
