@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, bail};
 
 use crate::run::{self, cargo, harness, planted_in_client, sim};
-use crate::{docs, package, releases, testing};
+use crate::{docs, package, releases, testing, tools};
 
 struct Long {
     name: &'static str,
@@ -190,6 +190,18 @@ const ALL: &[Long] = &[
         },
     },
     Long {
+        name: "debian",
+        takes: "3 hours",
+        what: "the tests of a mount's caches on Debian's kernel, under qemu; or tests by name",
+        run: |more| match more {
+            [] => testing::on_debians_kernel(&with(
+                &["caches::", "fresh_attributes::", "mappings::", "sharing::"],
+                more,
+            )),
+            names => testing::on_debians_kernel(names),
+        },
+    },
+    Long {
         name: "access",
         takes: "20 min",
         what: "the whole access table on mounts; a rotation of 20,000 files; from PyPI and npm: OpenBao, an identity provider, JWT libraries, vectors",
@@ -242,7 +254,7 @@ const ALL: &[Long] = &[
         what: "six clients, Chromium, HAProxy, TLS, 10,000 connections, 2,500 slow transfers, one rate over three gateways, uploads of 5 GiB",
         run: |more| {
             let mut tests = testing::ignored_end_to_end()?;
-            tests.env("DFS_GATEWAY_CLIENTS", crate::tools::install_gateway_clients()?);
+            tests.env("DFS_GATEWAY_CLIENTS", tools::install_gateway_clients()?);
             run::run(tests.args(with(&["gateway_at_length::"], more)))
         },
     },
@@ -269,7 +281,7 @@ const ALL: &[Long] = &[
         what: "the package, its boot with systemd, the image, an upgrade from 76cfdf84, growth to 24 nodes, long round trips, 1,000 simulated nodes",
         run: |more| {
             let (old, image) = (releases::build("76cfdf84")?, package::image()?);
-            crate::tools::install_packagers(&[("lintian", "lintian"), ("systemd-nspawn", "systemd-container")])?;
+            tools::install_packagers(&[("lintian", "lintian"), ("systemd-nspawn", "systemd-container")])?;
             let mut tests = testing::ignored_end_to_end()?;
             tests
                 .env("DFS_RELEASE", old)
@@ -309,9 +321,11 @@ const ALL: &[Long] = &[
     Long {
         name: "upgrade",
         takes: "25 min",
-        what: "builds aee6836f; a cluster under load goes forward, back and forward; PostgreSQL on a replaced mount",
+        what: "builds aee6836f; clusters under load go forward, back and forward, one with apt and systemd; PostgreSQL on a replaced mount",
         run: |more| {
+            tools::install_packagers(&[("mmdebstrap", "mmdebstrap"), ("systemd-nspawn", "systemd-container")])?;
             let mut tests = testing::ignored_end_to_end()?;
+            tests.env("DFS_PACKAGE", package::debian()?);
             tests.env("DFS_RELEASE", releases::build(releases::LATEST)?);
             run::run(tests.args(with(&["upgrades::"], more)))
         },
@@ -321,7 +335,7 @@ const ALL: &[Long] = &[
         takes: "25 min",
         what: "builds aee6836f, and compares large files over links with a limited rate, a small queue and 1 % loss",
         run: |_| {
-            crate::tools::install_with_apt(crate::steps::Lane::Front, &["iproute2", "nftables", "jq"])?;
+            tools::install_with_apt(crate::steps::Lane::Front, &["iproute2", "nftables", "jq"])?;
             let mut script = run::command(run::root().join("tests/suites/machines/lossy.sh"), "");
             script.env("DFS_RELEASE", releases::build(releases::LATEST)?);
             run::run(script.env("DFS_BINARY", crate::build::shipped_program()?))
@@ -333,8 +347,8 @@ const ALL: &[Long] = &[
         what: "NFS and SMB clients on two servers each, while a storage node is killed; smbprotocol is from PyPI",
         run: |more| {
             let servers = [("ganesha.nfsd", "nfs-ganesha"), ("smbd", "samba")];
-            crate::tools::install_packagers(&servers)?;
-            crate::tools::install_with_apt(crate::steps::Lane::Front, &["nfs-ganesha-vfs", "libnfs13"])?;
+            tools::install_packagers(&servers)?;
+            tools::install_with_apt(crate::steps::Lane::Front, &["nfs-ganesha-vfs", "libnfs13"])?;
             ignored_tests(&with(&["exports::nfs"], more))
         },
     },
@@ -344,7 +358,7 @@ const ALL: &[Long] = &[
         what: "the Helm chart on a real kubelet in namespaces: restarts, an upgrade, a greedy tenant and 5,000 claims",
         run: |more| {
             let packages = ["mmdebstrap", "nftables", "procps"];
-            crate::tools::install_with_apt(crate::steps::Lane::Front, &packages)?;
+            tools::install_with_apt(crate::steps::Lane::Front, &packages)?;
             ignored_tests(&with(&["exports::kubernetes"], more))
         },
     },

@@ -134,6 +134,19 @@ pub(crate) fn ignored_end_to_end() -> Result<Command> {
     Ok(tests)
 }
 
+pub(crate) fn on_debians_kernel(filters: &[String]) -> Result<()> {
+    install_tools()?;
+    tools::install_with_apt(Lane::Front, &["qemu-system-x86", "busybox-static", "kmod"])?;
+    let runner = root().join("tests/suites/debian-kernel.sh");
+    let mut tests = Gate.cargo("test", "--test e2e");
+    tests
+        .arg(format!("--config=target.'cfg(unix)'.runner=['{}']", runner.display()))
+        .args(["--", "--test-threads", "1"])
+        .env("TOKIO_WORKER_THREADS", "4")
+        .env("DFS_BINARY", shipped_program()?);
+    run(tests.args(filters))
+}
+
 pub(crate) fn soak(more: &[String]) -> Result<()> {
     install_tools()?;
     let program = shipped_program()?;

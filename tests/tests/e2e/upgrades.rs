@@ -30,6 +30,12 @@ fn a_cluster_is_rolled_forward_back_forward_and_finalized() {
 }
 
 #[test]
+#[ignore = "long: cargo xtask long upgrade"]
+fn apt_and_systemd_roll_a_full_cluster_forward_back_and_forward() {
+    crate::machines::script("rolling.sh");
+}
+
+#[test]
 fn servers_restart_only_when_the_cluster_can_spare_them() {
     script(&DevCluster::up_on_disk(), "../upgrade/turns");
 }
