@@ -16,7 +16,7 @@ finish() {
     # The pid of a finished job may be somebody else's by now.
     jobs -pr | xargs -r kill 2> /dev/null || true
     if [ $code != 0 ]; then
-        find "$T" -maxdepth 6 -type f -name '*log' -size +0 -not -name dpkg.log | sort | xargs -r tail -n "${LOG_LINES:-8}" | cut -c 1-300 >&2 || true
+        find "$T" -maxdepth 6 -type f -name '*log' -size +0 -not -name dpkg.log -not -path '*/usr/*' | sort | xargs -r tail -n "${LOG_LINES:-8}" | cut -c 1-300 >&2 || true
         [ -z "${DFS_TEST_LOGS:-}" ] || (cd "$T" && find . -maxdepth 6 -type f -name '*log' -exec cp --parents -t "$DFS_TEST_LOGS" {} +) || true
     fi
     for machine in "$T"/[0-9]*/ "$T/switch"; do off "$(basename "$machine")"; done

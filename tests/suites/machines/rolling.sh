@@ -26,7 +26,9 @@ pack_old() {
 # With the tools of the tests, which the scripts of the release need.
 host() { on 4 "PATH=/srv/bin:/usr/bin:$PATH; $*"; }
 
-runs_the_installed_program() { "$1" "$2" 'for pid in $(pidof dfs); do test /proc/$pid/exe -ef /usr/bin/dfs; done'; }
+runs_the_installed_program() {
+    "$1" "$2" 'pids=$(pidof dfs); for pid in $pids; do test /proc/$pid/exe -ef /usr/bin/dfs; done'
+}
 
 # install_on PACKAGE MACHINE...
 install_on() {
@@ -74,7 +76,9 @@ found_with_systemd "$T/old.deb"
 DFS_PACKAGE=$T/old.deb up 4
 on 4 dfs join "$(inside 1 dfs client token --admin)"
 on 4 'mkdir -p bin data/nodes/keys-1 alice; ln -s /usr/bin/env bin/inside; dfs mount mnt'
-host "$RELEASES/fill.sh; $RELEASES/features/aee6836f.sh fill" > /dev/null
+# That release adds users only on a key server's machine.
+host "unshare --mount bash -ec 'for at in /etc/dfs /var/lib/dfs; do mount --bind $T/1/srv/root\$at \$at; done
+    $RELEASES/fill.sh; $RELEASES/features/aee6836f.sh fill'" > /dev/null
 host 'dfs mount --cluster kept/alice/cluster.toml alice
     mkdir mnt/by-{fstab,host}; dfs volume create mnt/by-alice --owner alice'
 mount_by_fstab 2
