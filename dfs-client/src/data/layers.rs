@@ -1,21 +1,31 @@
 //! Reads what a clone shows of its bases, where it has no blocks of its own.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use dfs_common::clone::{Layer, Layers};
 use dfs_common::ranges::ByteRanges;
 use dfs_common::units::BLOCK_SIZE_BYTES;
 use dfs_common::wire::storage::BlockRun;
-use dfs_common::{BlockIndex, ChunkId, ChunkIndex, Error, ErrorCode, Layout, Level, Result};
+use dfs_common::{BlockIndex, ChunkId, ChunkIndex, ChunkVersion, Error, ErrorCode, Layout, Level, Result};
 use dfs_crypto::BlockCipher;
 use dfs_net::BoxFuture;
+use futures_util::TryStreamExt;
 use tokio::time::Instant;
 
+use super::reader::VersionedBlock;
+use super::waiting::overlapped;
 use crate::chunks::StoredData;
 use crate::mount::Mount;
 use crate::mount::state::{FileState, Reading};
 
 const BLOCK: u64 = BLOCK_SIZE_BYTES as u64;
+
+/// Those of the blocks that the file does not have itself, by what was found of each.
+pub(super) fn absent(blocks: impl Iterator<Item = BlockIndex>, found: &[VersionedBlock]) -> Vec<BlockIndex> {
+    let absent = blocks.zip(found).filter(|(_, found)| found.0 == ChunkVersion::NONE);
+    absent.map(|(block, _)| block).collect()
+}
 
 /// The bytes of a range for which a read of this chunk has found no block.
 pub(crate) fn holes_between(layout: &Layout, chunk: ChunkIndex, runs: &[BlockRun], read: Range<u64>) -> ByteRanges {
@@ -139,8 +149,22 @@ impl Mount {
         Ok(())
     }
 
-    /// What the file shows of a block that it does not have itself, without padding.
-    pub(super) async fn block_of_base(
+    /// What the file shows of blocks that it does not have itself, without padding.
+    pub(super) async fn blocks_of_base(
+        &self,
+        file: &FileState,
+        layers: &Layers,
+        (chunk, blocks): (ChunkIndex, Vec<BlockIndex>),
+        deadline: Instant,
+    ) -> Result<BTreeMap<BlockIndex, Vec<u8>>> {
+        let read = |block| -> BoxFuture<'_, Result<_>> {
+            Box::pin(async move { Ok((block, self.block_of_base(file, layers, (chunk, block), deadline).await?)) })
+        };
+        let reads = blocks.into_iter().filter(|_| !layers.is_empty()).map(read).collect();
+        overlapped(reads).try_collect().await
+    }
+
+    async fn block_of_base(
         &self,
         file: &FileState,
         layers: &Layers,

@@ -48,7 +48,7 @@ struct Part {
     length: usize,
 }
 
-type VersionedBlock = (ChunkVersion, Vec<u8>);
+pub(crate) type VersionedBlock = (ChunkVersion, Vec<u8>);
 
 impl Mount {
     pub(crate) fn read<'a>(

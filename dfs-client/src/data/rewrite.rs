@@ -18,16 +18,19 @@ use std::sync::Arc;
 use dfs_common::planted::{self, Bug};
 use dfs_common::units::BLOCK_SIZE_BYTES;
 use dfs_common::wire::storage::BlockCondition;
-use dfs_common::{BlockIndex, ChainId, ChunkIndex, ChunkVersion, CutEpoch, Error, ErrorCode, Result};
+use dfs_common::{BlockIndex, ChainId, ChunkIndex, CutEpoch, Error, ErrorCode, Result};
 use dfs_file::acknowledged::{Entry, WrittenRun};
 use dfs_file::blocks::{PlannedRun, plan};
 use dfs_file::fate::{BlockFate, Fate, FoundBlock, fate, merged, touched};
 use dfs_file::spans::KeptSpans;
 use dfs_net::BoxFuture;
+use futures_util::StreamExt;
 use tokio::sync::SemaphorePermit;
 use tokio::time::Instant;
 
 use super::fsync::VOUCHES_FOR_NOTHING;
+use super::layers::absent;
+use super::waiting::overlapped;
 use super::waiting::timeout;
 use crate::chunks::Durability;
 use crate::mount::Mount;
@@ -223,22 +226,19 @@ impl Mount {
             ref touched,
             ref spans,
             uncut_to,
-            cut,
             deadline,
+            ..
         } = replay;
         let range = (run.first, run.blocks());
         let found = self.read_blocks(file, chain, run.chunk, range, deadline).await?;
+        let absent = (run.chunk, absent((run.first.0..).map(BlockIndex), &found));
+        let mut below = self.blocks_of_base(file, &file.layers(), absent, deadline).await?;
         let mut missing = Vec::new();
         for (at, (version, base)) in (0_u32..).zip(found) {
             let block = BlockIndex(run.first.0 + at);
             let ours = touched.get(&(run.chunk, block)).copied().unwrap_or_default();
             let length_bytes = base.len();
-            let base = if version == ChunkVersion::NONE {
-                self.block_of_base(file, &file.layers(), (run.chunk, block), deadline)
-                    .await?
-            } else {
-                base
-            };
+            let base = below.remove(&block).unwrap_or(base);
             let found = FoundBlock {
                 version,
                 length_bytes,
@@ -268,27 +268,42 @@ impl Mount {
                 }
             }
         }
-        for conditions in missing.chunk_by(|a, b| b.block.0 == a.block.0 + 1) {
+        self.send_missing(replay, run, &missing).await
+    }
+
+    /// Sends these blocks of a run. Returns `false` if the condition of one has failed.
+    async fn send_missing(
+        &self,
+        replay: &Replay<'_>,
+        run: &PlannedRun<'_>,
+        missing: &[BlockCondition],
+    ) -> Result<bool> {
+        let file = replay.file;
+        let send = |conditions: &[BlockCondition]| -> BoxFuture<'_, Result<()>> {
             let part = run.part(conditions.iter().map(|condition| condition.block));
-            let conditions = (conditions.to_vec(), cut);
-            let sent = self.send_run(file, chain, &part, conditions, Durability::Now, deadline);
-            match sent.await {
-                Ok(written) => {
-                    let rewritten = WrittenRun {
-                        chunk: run.chunk,
-                        first: part.first,
-                        blocks: part.blocks(),
-                        version: written.version,
-                        // The run contains what the bases had.
-                        bases: Vec::new(),
-                    };
-                    file.inner.lock().rewritten(&rewritten, self.now_ms());
-                }
-                Err(error) if error.code == ErrorCode::ConditionFailed => return Ok(false),
-                Err(error) => return Err(error),
-            }
+            let conditions = (conditions.to_vec(), replay.cut);
+            Box::pin(async move {
+                let sent = self.send_run(file, replay.chain, &part, conditions, Durability::Now, replay.deadline);
+                let rewritten = WrittenRun {
+                    version: sent.await?.version,
+                    chunk: part.chunk,
+                    first: part.first,
+                    blocks: part.blocks(),
+                    // The run contains what the bases had.
+                    bases: Vec::new(),
+                };
+                file.inner.lock().rewritten(&rewritten, self.now_ms());
+                Ok(())
+            })
+        };
+        let sends = missing.chunk_by(|a, b| b.block.0 == a.block.0 + 1).map(send).collect();
+        // None is abandoned, so that each one that succeeds is recorded.
+        let outcomes: Vec<_> = overlapped(sends).collect().await;
+        match outcomes.into_iter().collect() {
+            Ok(()) => Ok(true),
+            Err(error) if error.code == ErrorCode::ConditionFailed => Ok(false),
+            Err(error) => Err(error),
         }
-        Ok(true)
     }
 
     /// For writes of which some bytes are not kept any more: checks that every block is as the

@@ -12,10 +12,14 @@ use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoc
 use dfs_file::acknowledged::{AcknowledgedRun, Base, Tail, WrittenRun};
 use dfs_file::blocks::{PlannedRun, plan};
 use dfs_file::dirty::Slab;
+use dfs_net::BoxFuture;
+use futures_util::TryStreamExt;
 use futures_util::future::join_all;
 use tokio::time::Instant;
 
-use super::waiting::timeout;
+use super::layers::absent;
+use super::reader::VersionedBlock;
+use super::waiting::{overlapped, timeout};
 use crate::chunks::{Durability, WriteReceipt};
 use crate::mount::Mount;
 use crate::mount::reason::Reason;
@@ -186,25 +190,51 @@ impl Mount {
         (from, layers): (BaseFrom, &Layers),
         deadline: Instant,
     ) -> Result<(Vec<BlockCondition>, Vec<Vec<u8>>)> {
-        let mut conditions = Vec::with_capacity(run.partial.len());
-        let mut bases = Vec::with_capacity(run.partial.len());
-        let partial: Vec<BlockIndex> = run.partial.keys().copied().collect();
-        for block in partial {
-            let (version, base) = self.base_of(file, chain, run.chunk, block, from, deadline).await?;
-            self.check_within(file, (run.chunk, block), base.len(), deadline)
-                .await?;
-            if version == ChunkVersion::NONE {
-                run.merge(
-                    block,
-                    &self.block_of_base(file, layers, (run.chunk, block), deadline).await?,
-                );
-            } else {
-                run.merge(block, &base);
+        let chunk = run.chunk;
+        let known = |&block| {
+            (
+                block,
+                remembered_base(file, chunk, block).filter(|_| from == BaseFrom::Memory),
+            )
+        };
+        let partial: Vec<_> = run.partial.keys().map(known).collect();
+        // Whole blocks between them are not read: they may be damaged, and are replaced anyway.
+        let neighbours = partial.chunk_by(|a, b| a.1.is_none() && b.1.is_none() && b.0.0 == a.0.0 + 1);
+        let reads = neighbours.map(|blocks| self.bases_of(file, (chain, chunk), blocks, deadline));
+        let found = overlapped(reads.collect()).try_concat().await?;
+        let blocks = partial.iter().map(|&(block, _)| block);
+        let mut below = self
+            .blocks_of_base(file, layers, (chunk, absent(blocks.clone(), &found)), deadline)
+            .await?;
+        let merge = |(block, (version, base)): (BlockIndex, VersionedBlock)| {
+            run.merge(block, below.remove(&block).as_ref().unwrap_or(&base));
+            (BlockCondition { block, version }, base)
+        };
+        Ok(blocks.zip(found).map(merge).unzip())
+    }
+
+    /// The present content and versions of consecutive blocks. A remembered one comes alone.
+    fn bases_of<'a>(
+        &'a self,
+        file: &'a FileState,
+        (chain, chunk): (ChainId, ChunkIndex),
+        blocks: &'a [(BlockIndex, Option<VersionedBlock>)],
+        deadline: Instant,
+    ) -> BoxFuture<'a, Result<Vec<VersionedBlock>>> {
+        Box::pin(async move {
+            let found = match blocks {
+                [] => Vec::new(),
+                [(_, Some(remembered)), ..] => vec![remembered.clone()],
+                [(first, None), ..] => {
+                    let range = (*first, blocks.len() as u32);
+                    self.read_blocks(file, chain, chunk, range, deadline).await?
+                }
+            };
+            for ((block, _), (_, base)) in blocks.iter().zip(&found) {
+                self.check_within(file, (chunk, *block), base.len(), deadline).await?;
             }
-            conditions.push(BlockCondition { block, version });
-            bases.push(base);
-        }
-        Ok((conditions, bases))
+            Ok(found)
+        })
     }
 
     /// Checks that the file reaches to the end of a block that was found. If not, the block
@@ -272,39 +302,26 @@ impl Mount {
             .await
     }
 
-    /// The present content of a partially written block, and its version.
-    async fn base_of(
-        &self,
-        file: &FileState,
-        chain: ChainId,
-        chunk: ChunkIndex,
-        block: BlockIndex,
-        from: BaseFrom,
-        deadline: Instant,
-    ) -> Result<(ChunkVersion, Vec<u8>)> {
-        if from == BaseFrom::Memory {
-            let inner = file.inner.lock();
-            let start = file.layout().block_start(chunk, block);
-            // Beyond the end it is useless, because the file was truncated since.
-            if let Some(tail) = inner.tail()
-                && tail.chunk == chunk
-                && tail.block == block
-                && start + tail.content.len() as u64 <= inner.stable_length()
-            {
-                return Ok((tail.version, tail.content.clone()));
-            }
-            if start >= inner.stable_length() {
-                return Ok((ChunkVersion::NONE, Vec::new()));
-            }
-        }
-        self.read_block(file, chain, chunk, block, deadline).await
-    }
-
     /// The chain of a chunk, once the file's chain table is known.
     pub(super) async fn chain_of(&self, file: &FileState, index: ChunkIndex, deadline: Instant) -> Result<ChainId> {
         let table = self.chunks.routing().with_table(file.layout().table, deadline).await?;
         file.chain_of(&table, index)
     }
+}
+
+/// The content and version of a partially written block, if this mount expects to know them.
+fn remembered_base(file: &FileState, chunk: ChunkIndex, block: BlockIndex) -> Option<VersionedBlock> {
+    let inner = file.inner.lock();
+    let start = file.layout().block_start(chunk, block);
+    // Beyond the end it is useless, because the file was truncated since.
+    if let Some(tail) = inner.tail()
+        && tail.chunk == chunk
+        && tail.block == block
+        && start + tail.content.len() as u64 <= inner.stable_length()
+    {
+        return Some((tail.version, tail.content.clone()));
+    }
+    (start >= inner.stable_length()).then(|| (ChunkVersion::NONE, Vec::new()))
 }
 
 /// Remembers a short last block as the base of the next append.

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use dfs_common::Result;
+use dfs_net::BoxFuture;
+use futures_util::{Stream, StreamExt, stream};
 use tokio::sync::RwLockWriteGuard;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -49,4 +51,11 @@ pub(crate) async fn exclude_writes<'a>(
 ) -> Result<RwLockWriteGuard<'a, ()>> {
     let late = || format!("{what} inode {}: earlier writes to it have not finished", file.inode);
     timeout(deadline, file.gate.write(), late).await
+}
+
+/// Runs requests about the blocks of one run several at a time, and yields their results in order.
+/// A run has up to 256 blocks, and so many round trips may outlast the deadline of its writes.
+pub(super) fn overlapped<T>(requests: Vec<BoxFuture<'_, T>>) -> impl Stream<Item = T> {
+    const AT_A_TIME: usize = 32;
+    stream::iter(requests).buffered(AT_A_TIME)
 }

@@ -10,7 +10,7 @@
 
 mod access_epochs;
 mod conflicts;
-
+mod far_nodes;
 mod files;
 mod harness;
 mod holds;

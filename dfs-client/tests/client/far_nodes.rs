@@ -1,0 +1,87 @@
+//! All writes of a slab share one deadline, so their round trips must not grow with its blocks.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use dfs_client::{Client, IfExists, Reply, Sharing, SyncScope, Transport};
+use dfs_common::units::BLOCK_SIZE_BYTES;
+use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::wire::namespace::Caller;
+use dfs_common::wire::storage::{StorageRequest, StorageResponse};
+use dfs_common::{InodeId, MetaId, StorageId, ValidName};
+use tokio::time::Instant;
+
+use crate::harness::cluster::{Cluster, Servers};
+use crate::harness::run::options;
+use crate::harness::wire::{End, Wire};
+
+const ROUND_TRIP: Duration = Duration::from_millis(150);
+const ROOT: Caller = Caller { uid: 0, gid: 0 };
+const LENGTH: usize = 1 << 20;
+
+struct FarNodes(End);
+
+impl Transport for FarNodes {
+    fn meta<'a>(&'a self, server: MetaId, request: &'a MetaRequest) -> Reply<'a, MetaResponse> {
+        self.0.meta(server, request)
+    }
+
+    fn storage<'a>(
+        &'a self,
+        node: StorageId,
+        request: &'a StorageRequest,
+        payload: &'a [Bytes],
+    ) -> Reply<'a, (StorageResponse, Bytes)> {
+        Box::pin(async move {
+            tokio::time::sleep(ROUND_TRIP).await;
+            self.0.storage(node, request, payload).await
+        })
+    }
+}
+
+/// Writes a few bytes to each block of a file, and all bytes of the blocks for which `is_whole`.
+async fn scatter(is_clone: bool, is_whole: fn(usize) -> bool) {
+    let cluster = Cluster::start(1, Servers::NEW, false);
+    let far = Arc::new(FarNodes(End(Wire::new(&cluster, 1))));
+    let client = Client::connect_over(options("far".to_owned()), far).await.unwrap();
+    let create = async |name| {
+        let name = ValidName::new(name).unwrap();
+        let made = client.create(ROOT, InodeId::ROOT, &name, 0o644, IfExists::Fail);
+        made.await.unwrap().1
+    };
+    let mut content: Vec<u8> = (0..LENGTH).map(|at| (at % 251) as u8).collect();
+    let mut file = create("file").await;
+    client.write(file, 0, content.clone().into()).await.unwrap();
+    client.fsync(file, SyncScope::All).await.unwrap();
+    if is_clone {
+        let clone = create("clone").await;
+        let shared = client
+            .share(ROOT, (file, clone), 0..LENGTH as u64, Sharing::Always)
+            .await;
+        assert_eq!(shared.unwrap(), Some(LENGTH as u64));
+        file = clone;
+    }
+
+    let began = Instant::now();
+    for (number, block) in content.chunks_mut(BLOCK_SIZE_BYTES).enumerate() {
+        let range = if is_whole(number) { 0..block.len() } else { 1_024..1_032 };
+        block[range.clone()].fill(255);
+        let offset = (number * BLOCK_SIZE_BYTES + range.start) as u64;
+        client.write(file, offset, block[range].to_vec().into()).await.unwrap();
+    }
+    client.fsync(file, SyncScope::All).await.unwrap();
+    assert!(began.elapsed() < 20 * ROUND_TRIP, "{:?}", began.elapsed());
+    assert!(client.read(file, 0, LENGTH as u32).await.unwrap() == content);
+}
+
+#[tokio::test(start_paused = true)]
+async fn small_writes_to_every_block_take_few_round_trips() {
+    Box::pin(scatter(false, |_| false)).await;
+    Box::pin(scatter(false, |block| block % 2 == 0)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn small_writes_to_every_block_of_a_clone_take_few_round_trips() {
+    Box::pin(scatter(true, |_| false)).await;
+}
