@@ -191,7 +191,7 @@ const ALL: &[Long] = &[
     },
     Long {
         name: "debian",
-        takes: "3 hours",
+        takes: "some hours",
         what: "the tests of a mount's caches on Debian's kernel, under qemu; or tests by name",
         run: |more| match more {
             [] => testing::on_debians_kernel(&with(

@@ -7,7 +7,7 @@ use dfs_tests::{DevCluster, run};
 
 /// Prints a line for each broken promise. The arguments are one directory on two mounts.
 const PROGRAM: &str = r#"
-import ctypes, fcntl, mmap, os, sys, time
+import ctypes, errno, fcntl, mmap, os, re, sys, time
 here, there = sys.argv[1:]
 
 def new(name, how):
@@ -50,7 +50,13 @@ for root in (here, there):
 # A file that is open for appending is written back in place.
 with open(f"{here}/appended", "wb") as file: file.write(bytes(4096))
 with open(f"{here}/appended", "a+b") as file:
-    mapped = mmap.mmap(file.fileno(), 0)
+    try:
+        mapped = mmap.mmap(file.fileno(), 0)
+    except OSError as error:
+        # The limit before Linux 6.6, and the way around it.
+        version = [int(number) for number in re.findall(r"\d+", os.uname().release)]
+        if error.errno != errno.ENODEV or version >= [6, 6]: raise
+        with open(file.name, "r+b") as plain: mapped = mmap.mmap(plain.fileno(), 0)
     mapped[7] = 9
     mapped.flush()
 with open(f"{there}/appended", "rb") as file: expect(file.read() == bytes(7) + b"\t" + bytes(4088), "appended: misplaced")
