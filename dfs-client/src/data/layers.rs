@@ -13,13 +13,14 @@ use dfs_net::BoxFuture;
 use futures_util::TryStreamExt;
 use tokio::time::Instant;
 
-use super::reader::VersionedBlock;
 use super::waiting::overlapped;
 use crate::chunks::StoredData;
 use crate::mount::Mount;
 use crate::mount::state::{FileState, Reading};
 
 const BLOCK: u64 = BLOCK_SIZE_BYTES as u64;
+
+pub(crate) type VersionedBlock = (ChunkVersion, Vec<u8>);
 
 /// Those of the blocks that the file does not have itself, by what was found of each.
 pub(super) fn absent(blocks: impl Iterator<Item = BlockIndex>, found: &[VersionedBlock]) -> Vec<BlockIndex> {

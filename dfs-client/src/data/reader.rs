@@ -27,6 +27,7 @@ use tokio::sync::{SemaphorePermit, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use super::layers::VersionedBlock;
 use super::layers::holes_between;
 use super::truncate::LIVE_WRITER;
 use super::unseal::{open, open_received};
@@ -47,8 +48,6 @@ struct Part {
     offset: usize,
     length: usize,
 }
-
-pub(crate) type VersionedBlock = (ChunkVersion, Vec<u8>);
 
 impl Mount {
     pub(crate) fn read<'a>(

@@ -17,8 +17,7 @@ use futures_util::TryStreamExt;
 use futures_util::future::join_all;
 use tokio::time::Instant;
 
-use super::layers::absent;
-use super::reader::VersionedBlock;
+use super::layers::{VersionedBlock, absent};
 use super::waiting::{overlapped, timeout};
 use crate::chunks::{Durability, WriteReceipt};
 use crate::mount::Mount;
