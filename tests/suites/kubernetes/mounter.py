@@ -203,7 +203,8 @@ until("the end of the other processes", lambda: len(children(mounter.pid)) == 1)
 for _ in range(3):
     [killed] = until("the mount's process", lambda: list(filter(is_mount, children(mounter.pid))))
     os.kill(killed, signal.SIGKILL)
-    until("its end", lambda killed=killed: not is_mount(killed))
+    # Its command line goes with its first thread, and another one may still take a request with it.
+    until("its end", lambda killed=killed: not Path(f"/proc/{killed}").exists())
     write(f"{first}/again")
 dfs("cert revoke client-1")
 until("the revocation", lambda: failure(f"{first}/again", 1))
