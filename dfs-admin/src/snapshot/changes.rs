@@ -47,7 +47,7 @@ pub struct HoldRequest {
 pub struct ScheduleRequest {
     /// A path
     pub path: PathBuf,
-    /// Such as hourly=24,daily=30; also minutely, weekly, monthly and yearly
+    /// Such as hourly=24,daily=30; also last, minutely, weekly, monthly and yearly
     #[arg(long, value_name = "RULES", group = "what", value_parser = plain::<Retention>)]
     pub keep: Option<Retention>,
     /// End the schedule; its snapshots stay

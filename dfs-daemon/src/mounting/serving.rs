@@ -233,7 +233,7 @@ pub(crate) fn serve(
 
 async fn close(client: &Client) -> Outcome {
     match tokio::time::timeout(CLOSE_DEADLINE, client.close()).await {
-        Ok(Ok(())) => tracing::info!("unmounted, everything is written"),
+        Ok(Ok(())) => tracing::info!("unmounted, with nothing left to write"),
         Ok(Err(error)) => return Err(error.context("unmounted, but not everything could be written").into()),
         Err(_) => return Err(Failure::new("unmounted, but not everything could be written in time")),
     }
