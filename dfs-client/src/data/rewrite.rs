@@ -30,8 +30,7 @@ use tokio::time::Instant;
 
 use super::fsync::VOUCHES_FOR_NOTHING;
 use super::layers::absent;
-use super::waiting::overlapped;
-use super::waiting::timeout;
+use super::waiting::{AT_A_TIME, overlapped, timeout};
 use crate::chunks::Durability;
 use crate::mount::Mount;
 use crate::mount::reason::Reason;
@@ -204,13 +203,20 @@ impl Mount {
             let Some(slabs) = merged(entries, file.inner.lock().dirty().slab_size_bytes) else {
                 return self.look_for(&replay, entries).await;
             };
-            for slab in slabs.values() {
-                for mut run in plan(&file.layout(), &slab.extents) {
-                    while !self.replay_run(&replay, &mut run).await? {
-                        if Instant::now() >= deadline {
-                            return Err(Reason::RewriteOvertaken(file.inode).into());
-                        }
-                    }
+            let runs = slabs.values().flat_map(|slab| plan(&file.layout(), &slab.extents));
+            let mut runs: Vec<_> = runs.collect();
+            for some in runs.chunks_mut(AT_A_TIME) {
+                finish_all(some.iter_mut().map(|run| self.restore(&replay, run)).collect()).await?;
+            }
+            Ok(())
+        })
+    }
+
+    fn restore<'a>(&'a self, replay: &'a Replay<'_>, run: &'a mut PlannedRun<'_>) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            while !self.replay_run(replay, run).await? {
+                if Instant::now() >= replay.deadline {
+                    return Err(Reason::RewriteOvertaken(replay.file.inode).into());
                 }
             }
             Ok(())
@@ -297,9 +303,7 @@ impl Mount {
             })
         };
         let sends = missing.chunk_by(|a, b| b.block.0 == a.block.0 + 1).map(send).collect();
-        // None is abandoned, so that each one that succeeds is recorded.
-        let outcomes: Vec<_> = overlapped(sends).collect().await;
-        match outcomes.into_iter().collect() {
+        match finish_all(sends).await {
             Ok(()) => Ok(true),
             Err(error) if error.code == ErrorCode::ConditionFailed => Ok(false),
             Err(error) => Err(error),
@@ -310,34 +314,53 @@ impl Mount {
     /// writes left it, or was written on top of them. A block that a cut may have touched must be
     /// exactly as one of the writes left it, because there are no bytes to compare it with.
     async fn look_for(&self, replay: &Replay<'_>, entries: &[Entry]) -> Result<()> {
-        let file = replay.file;
-        for entry in entries {
-            for run in &entry.runs {
-                let range = (run.first, run.blocks);
-                let found = self
-                    .read_blocks(file, replay.chain, run.chunk, range, replay.deadline)
-                    .await?;
-                for (at, (version, _)) in (0..).zip(found) {
-                    let block = BlockIndex(run.first.0 + at);
-                    let ours = replay.touched.get(&(run.chunk, block)).copied().unwrap_or_default();
-                    let is_there = if uncut_bytes(file, replay.uncut_to, run.chunk, block) < BLOCK_SIZE_BYTES {
-                        entry.written_as(run.chunk, block) == Some(version)
-                    } else {
-                        ours.is_newest(version) || ours.is_under(version, &replay.spans)
-                    };
-                    if !is_there {
-                        return Err(Reason::LostAndNotKept {
-                            inode: file.inode,
-                            chunk: run.chunk,
-                            block,
-                        }
-                        .into());
-                    }
-                }
-            }
+        let runs = entries
+            .iter()
+            .flat_map(|entry| entry.runs.iter().map(move |run| (entry, run)));
+        for some in runs.collect::<Vec<_>>().chunks(AT_A_TIME) {
+            let looks = some.iter().map(|(entry, run)| self.look_for_run(replay, entry, run));
+            finish_all(looks.collect()).await?;
         }
         Ok(())
     }
+
+    fn look_for_run<'a>(
+        &'a self,
+        replay: &'a Replay<'_>,
+        entry: &'a Entry,
+        run: &'a WrittenRun,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let (file, range) = (replay.file, (run.first, run.blocks));
+            let found = self
+                .read_blocks(file, replay.chain, run.chunk, range, replay.deadline)
+                .await?;
+            for (at, (version, _)) in (0..).zip(found) {
+                let block = BlockIndex(run.first.0 + at);
+                let ours = replay.touched.get(&(run.chunk, block)).copied().unwrap_or_default();
+                let is_there = if uncut_bytes(file, replay.uncut_to, run.chunk, block) < BLOCK_SIZE_BYTES {
+                    entry.written_as(run.chunk, block) == Some(version)
+                } else {
+                    ours.is_newest(version) || ours.is_under(version, &replay.spans)
+                };
+                if !is_there {
+                    return Err(Reason::LostAndNotKept {
+                        inode: file.inode,
+                        chunk: run.chunk,
+                        block,
+                    }
+                    .into());
+                }
+            }
+            Ok(())
+        })
+    }
+}
+
+/// Returns the first error. No request is abandoned, so that each write that succeeds is recorded.
+async fn finish_all(requests: Vec<BoxFuture<'_, Result<()>>>) -> Result<()> {
+    let outcomes: Vec<_> = overlapped(requests).collect().await;
+    outcomes.into_iter().collect()
 }
 
 /// How many bytes of a block lie before this offset.

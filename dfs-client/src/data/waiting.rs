@@ -53,9 +53,10 @@ pub(crate) async fn exclude_writes<'a>(
     timeout(deadline, file.gate.write(), late).await
 }
 
-/// Runs requests about the blocks of one run several at a time, and yields their results in order.
-/// A run has up to 256 blocks, and so many round trips may outlast the deadline of its writes.
+pub(super) const AT_A_TIME: usize = 32;
+
+/// Runs requests several at a time, and yields their results in order. A run has up to 256 blocks,
+/// and a file thousands of unsynced runs. So many round trips in a row may outlast a deadline.
 pub(super) fn overlapped<T>(requests: Vec<BoxFuture<'_, T>>) -> impl Stream<Item = T> {
-    const AT_A_TIME: usize = 32;
     stream::iter(requests).buffered(AT_A_TIME)
 }

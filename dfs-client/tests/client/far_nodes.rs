@@ -1,18 +1,19 @@
-//! All writes of a slab share one deadline, so their round trips must not grow with its blocks.
+//! All writes of a slab share one deadline, and so do all that an fsync sends again. Their round trips
+//! must overlap.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use dfs_client::{Client, IfExists, Reply, Sharing, SyncScope, Transport};
+use dfs_client::{Client, IfExists, OpenMode, Reply, Sharing, SyncScope, Transport};
 use dfs_common::units::BLOCK_SIZE_BYTES;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::Caller;
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
-use dfs_common::{InodeId, MetaId, StorageId, ValidName};
+use dfs_common::{FileHandleId, InodeId, MetaId, StorageId, ValidName};
 use tokio::time::Instant;
 
-use crate::harness::cluster::{Cluster, Servers};
+use crate::harness::cluster::{Cluster, Death, NODES, Servers};
 use crate::harness::run::options;
 use crate::harness::wire::{End, Wire};
 
@@ -40,22 +41,28 @@ impl Transport for FarNodes {
     }
 }
 
+async fn connect(cluster: &Arc<Cluster>) -> Client {
+    let far = Arc::new(FarNodes(End(Wire::new(cluster, 1))));
+    Client::connect_over(options("far".to_owned()), far).await.unwrap()
+}
+
+async fn create(client: &Client, name: &str) -> (InodeId, FileHandleId) {
+    let name = ValidName::new(name).unwrap();
+    let made = client.create(ROOT, InodeId::ROOT, &name, 0o644, IfExists::Fail);
+    let made = made.await.unwrap();
+    (made.0.inode, made.1)
+}
+
 /// Writes a few bytes to each block of a file, and all bytes of the blocks for which `is_whole`.
 async fn scatter(is_clone: bool, is_whole: fn(usize) -> bool) {
     let cluster = Cluster::start(1, Servers::NEW, false);
-    let far = Arc::new(FarNodes(End(Wire::new(&cluster, 1))));
-    let client = Client::connect_over(options("far".to_owned()), far).await.unwrap();
-    let create = async |name| {
-        let name = ValidName::new(name).unwrap();
-        let made = client.create(ROOT, InodeId::ROOT, &name, 0o644, IfExists::Fail);
-        made.await.unwrap().1
-    };
+    let client = connect(&cluster).await;
     let mut content: Vec<u8> = (0..LENGTH).map(|at| (at % 251) as u8).collect();
-    let mut file = create("file").await;
+    let (_, mut file) = create(&client, "file").await;
     client.write(file, 0, content.clone().into()).await.unwrap();
     client.fsync(file, SyncScope::All).await.unwrap();
     if is_clone {
-        let clone = create("clone").await;
+        let (_, clone) = create(&client, "clone").await;
         let shared = client
             .share(ROOT, (file, clone), 0..LENGTH as u64, Sharing::Always)
             .await;
@@ -84,4 +91,39 @@ async fn small_writes_to_every_block_take_few_round_trips() {
 #[tokio::test(start_paused = true)]
 async fn small_writes_to_every_block_of_a_clone_take_few_round_trips() {
     Box::pin(scatter(true, |_| false)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn scattered_writes_are_sent_again_in_few_round_trips() {
+    let cluster = Cluster::start(1, Servers::NEW, false);
+    let client = connect(&cluster).await;
+    let (inode, file) = create(&client, "file").await;
+    let mut content = vec![1; 4 * LENGTH];
+    client.write(file, 0, content.clone().into()).await.unwrap();
+    client.fsync(file, SyncScope::All).await.unwrap();
+    for offset in (0..content.len()).step_by(4 * BLOCK_SIZE_BYTES) {
+        content[offset..][..8].fill(255);
+        client.write(file, offset as u64, vec![255; 8].into()).await.unwrap();
+    }
+    client.flush(file).await.unwrap();
+    let nodes: Vec<_> = (1..=NODES).map(StorageId).collect();
+    cluster.kill_nodes(&nodes, Death::Power, 100);
+    while !cluster.is_whole() {
+        tokio::time::sleep(ROUND_TRIP).await;
+    }
+    let read = async || {
+        let other = connect(&cluster).await;
+        let mode = OpenMode {
+            read: true,
+            ..OpenMode::default()
+        };
+        let (_, file, _) = other.open(inode, mode).await.unwrap();
+        other.read(file, 0, 4 * LENGTH as u32).await.unwrap()
+    };
+    assert!(read().await != content, "the power cut must lose some");
+
+    let began = Instant::now();
+    client.fsync(file, SyncScope::All).await.unwrap();
+    assert!(began.elapsed() < 40 * ROUND_TRIP, "{:?}", began.elapsed());
+    assert!(read().await == content);
 }
