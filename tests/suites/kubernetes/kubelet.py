@@ -186,9 +186,8 @@ class Pod:
         return int(Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children").read_text())
 
     def execute(self, *command, **options):
-        return run(
-            "nsenter", "-t", self.pid(), "-m", "-u", "-p", "-n", *self.as_its_user(self.main, command), **options
-        )
+        enter = ["nsenter", "-t", self.pid(), "-m", "-u", "-p", "-n", "--root", "--wd"]
+        return run(*enter, *self.as_its_user(self.main, command), **options)
 
     def probe(self, kind):
         """Raises an error unless the probe passes."""

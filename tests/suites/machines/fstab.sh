@@ -23,8 +23,12 @@ is "$(on 1 'ls second; umount second')" file
 fails '"colour" is not known' on 1 mount -t dfs -o colour /etc/dfs/cluster.toml second
 on 1 'mount -s -t dfs -o colour /etc/dfs/cluster.toml second; umount second'
 
-on 1 'unshare -m sleep 100 & sleep .3; mount -N $! -t dfs /etc/dfs/cluster.toml /srv/second
-    test -e /proc/$!/root/srv/second/other; test ! -e second/other; umount -N $! /srv/second; kill $!'
+if [ "$(nsenter -t $$ -m stat -c %d:%i /)" != "$(stat -c %d:%i /)" ]; then
+    echo "SKIPPED: mount -N, which leaves a chroot"
+else
+    on 1 'unshare -m sleep 100 & sleep .3; mount -N $! -t dfs /etc/dfs/cluster.toml /srv/second
+        test -e /proc/$!/root/srv/second/other; test ! -e second/other; umount -N $! /srv/second; kill $!'
+fi
 
 on 1 'mkdir -m 755 user; cp -r /etc/dfs/{cluster.toml,credentials} user; cp -L /usr/bin/dfs user; mkdir user/mnt
     chown -R nobody user; : > /etc/fuse.conf; mknod -m 666 /run/fuse c 10 229; mount --bind /run/fuse /dev/fuse'

@@ -29,9 +29,13 @@ trap 'echo "failed with $? in line $LINENO, called from ${BASH_LINENO[*]}: $BASH
 switch() { nsenter -t "$(cat "$T/switch/pid")" -n "$@"; }
 
 # Runs a command on a machine: on N COMMAND
+#
+# Entering a mount namespace leaves a chroot, unless the root directory is set too. Commands here
+# overwrite /etc and signal all processes, so each first checks where it is.
 on() {
-    nsenter -t "$(cat "$T/$1/pid")" -n -m -p -u env -i HOME=/srv LANG=C.UTF-8 PATH=/usr/sbin:/usr/bin \
-        ${TOKIO_WORKER_THREADS:+"TOKIO_WORKER_THREADS=$TOKIO_WORKER_THREADS"} bash -euo pipefail -c "cd; ${*:2}"
+    nsenter -t "$(cat "$T/$1/pid")" -n -m -p -u --root --wd env -i HOME=/srv LANG=C.UTF-8 PATH=/usr/sbin:/usr/bin \
+        ${TOKIO_WORKER_THREADS:+"TOKIO_WORKER_THREADS=$TOKIO_WORKER_THREADS"} \
+        bash -euo pipefail -c ": < /run/test-machine; cd; ${*:2}"
 }
 
 # The same, for the transcript.
@@ -69,6 +73,7 @@ up() {
             done
             mkdir -p /var/lib/dfs; mount --bind $m/servers /var/lib/dfs; mount --rbind $m/srv /srv
             for at in /run /var/log /var/cache; do mount -t tmpfs none \$at; done
+            touch /run/test-machine
             hostname m$n"
         switch ip link delete "v$n" 2> /dev/null || true
         switch ip link add "v$n" up mtu 1500 master br0 type veth \

@@ -7,7 +7,8 @@ trap 'finish; for at in $GROUPS_AT; do find "$at" -depth -type d -delete; done' 
 
 has_booted() { pgrep --ns "$(cat "$T/$1/pid")" --nslist net -x systemd -o > "$T/$1/systemd"; }
 inside() {
-    nsenter -t "$(cat "$T/$1/systemd")" -a env -i HOME=/root PATH=/usr/sbin:/usr/bin bash -euo pipefail -c "${*:2}"
+    nsenter -t "$(cat "$T/$1/systemd")" -a --root --wd env -i HOME=/root PATH=/usr/sbin:/usr/bin \
+        bash -euo pipefail -c "${*:2}"
 }
 boot() {
     (
