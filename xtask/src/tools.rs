@@ -2,6 +2,7 @@
 //! `~/.cache/dfs-tools`.
 
 use std::fs::File;
+use std::net::ToSocketAddrs;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
@@ -59,6 +60,10 @@ fn missing_packages() -> Vec<&'static str> {
     let makes_environments = command("python3", "-c").arg("import ensurepip").output();
     if !makes_environments.is_ok_and(|output| output.status.success()) {
         missing.push("python3-venv");
+    }
+    // A minimal Debian has no /etc/hosts until this package writes one.
+    if "localhost:0".to_socket_addrs().is_err() {
+        missing.push("netbase");
     }
     missing
 }

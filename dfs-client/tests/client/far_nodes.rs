@@ -1,5 +1,5 @@
-//! All writes of a slab share one deadline, and so do all that an fsync sends again. Their round trips
-//! must overlap.
+//! All writes of a slab share one deadline, and so do all that an fsync sends again. Their
+//! round trips must overlap.
 
 use std::sync::Arc;
 use std::time::Duration;
