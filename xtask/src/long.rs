@@ -1,6 +1,6 @@
 //! Checks that take too long for CI. Each is one command, listed with its duration.
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail, ensure};
 
 use crate::run::{self, cargo, harness, planted_in_client, sim};
 use crate::{docs, package, releases, testing, tools};
@@ -412,7 +412,11 @@ fn fuzz(more: &[String]) -> Result<()> {
 
 /// The gate leaves out the advisories, because they come from GitHub.
 fn deny(checks: &[String]) -> Result<()> {
-    run::run(cargo("deny check").args(checks)).context("`cargo xtask verify licences` installs what this needs")
+    ensure!(
+        tools::install_prebuilt(crate::steps::Lane::Front, crate::pins::CARGO_DENY),
+        "this needs: cargo install --locked cargo-deny"
+    );
+    run::run(cargo("deny check").args(checks))
 }
 
 /// Appends the arguments of the command line. They come last, so they override the first ones.
