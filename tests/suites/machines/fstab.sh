@@ -23,7 +23,8 @@ is "$(on 1 'ls second; umount second')" file
 fails '"colour" is not known' on 1 mount -t dfs -o colour /etc/dfs/cluster.toml second
 on 1 'mount -s -t dfs -o colour /etc/dfs/cluster.toml second; umount second'
 
-if [ "$(nsenter -t $$ -m stat -c %d:%i /)" != "$(stat -c %d:%i /)" ]; then
+root_of_namespace=$(nsenter -t $$ -m stat -c %d:%i /)
+if [ "$root_of_namespace" != "$(stat -c %d:%i /)" ]; then
     echo "SKIPPED: mount -N, which leaves a chroot"
 else
     on 1 'unshare -m sleep 100 & sleep .3; mount -N $! -t dfs /etc/dfs/cluster.toml /srv/second
