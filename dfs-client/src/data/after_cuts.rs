@@ -6,16 +6,28 @@ use std::ops::Range;
 
 use dfs_common::planted::{self, Bug};
 use dfs_common::units::BLOCK_SIZE_BYTES;
-use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, Result};
-use dfs_file::acknowledged::Entry;
-use dfs_file::blocks::plan;
+use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, CutEpoch, Result};
+use dfs_file::acknowledged::{Entry, WrittenRun};
+use dfs_file::blocks::{PlannedRun, plan};
 use dfs_file::fate::uncovered;
 use dfs_net::BoxFuture;
+use futures_util::{FutureExt, TryStreamExt};
 use tokio::time::Instant;
 
+use super::waiting::{AT_A_TIME, any, finish_all, overlapped};
 use crate::mount::Mount;
 use crate::mount::reason::Reason;
 use crate::mount::state::FileState;
+
+/// What the truncations since a write have done to it.
+#[derive(Clone, Copy, Debug)]
+enum Truncation {
+    /// A block shows that none has hit it.
+    Missed,
+    /// Its bytes are there, or must be sent again.
+    Stays,
+    To(u64),
+}
 
 impl Mount {
     /// Leaves out what cuts have removed since it was acknowledged.
@@ -27,9 +39,10 @@ impl Mount {
         deadline: Instant,
     ) -> BoxFuture<'a, Result<Vec<Entry>>> {
         Box::pin(async move {
-            for (at, entry) in entries.iter().enumerate() {
-                let place = (file, chain);
-                self.drop_punched(place, (entry, &entries[at + 1..]), deadline).await?;
+            for first in (0..entries.len()).step_by(AT_A_TIME) {
+                let check = |at: usize| self.drop_punched((file, chain), (&entries[at], &entries[at + 1..]), deadline);
+                let some = (first..entries.len()).take(AT_A_TIME);
+                finish_all(some.map(|at| check(at).boxed()).collect()).await?;
             }
             let entries = still_kept(file, chain, &entries);
             self.drop_truncated(file, chain, entries, deadline).await
@@ -55,9 +68,10 @@ impl Mount {
         // Newer writes of this mount say nothing about this one.
         let own = uncovered(entry, newer, 0);
         let mut gone = Vec::new();
-        for run in &entry.runs {
-            let range = (run.first, run.blocks);
-            for (at, (version, bytes)) in (0..).zip(self.read_blocks(file, chain, run.chunk, range, deadline).await?) {
+        let read = |run: &WrittenRun| self.read_blocks(file, chain, run.chunk, (run.first, run.blocks), deadline);
+        let found: Vec<_> = overlapped(entry.runs.iter().map(read).collect()).try_collect().await?;
+        for (run, found) in entry.runs.iter().zip(found) {
+            for (at, (version, bytes)) in (0..).zip(found) {
                 let block = BlockIndex(run.first.0 + at);
                 let start = file.layout().block_start(run.chunk, block);
                 if entry.written_as(run.chunk, block) == Some(version) {
@@ -91,9 +105,8 @@ impl Mount {
                 gone.extend(parts.filter(|part| part.start < part.end && is_gone(part)));
             }
         }
-        for hole in &gone {
-            // The hole came after the write, so it would have removed the bytes in any case.
-            if !entry.precedes_cuts && self.has_lost(file, chain, (entry, hole), deadline).await? {
+        let check = async |hole: Range<u64>| -> Result<()> {
+            if self.has_lost(file, chain, (entry, &hole), deadline).await? {
                 return Err(Reason::LostAroundHole {
                     inode: file.inode,
                     start: hole.start,
@@ -101,6 +114,12 @@ impl Mount {
                 }
                 .into());
             }
+            Ok(())
+        };
+        // A hole that came after the write would have removed the bytes in any case.
+        if !entry.precedes_cuts {
+            let checks = gone.iter().map(|hole| check(hole.clone()).boxed()).collect();
+            overlapped(checks).try_collect::<()>().await?;
         }
         let start = |chunk, block| file.layout().block_start(chunk, block);
         file.inner.lock().kept_mut().punched(entry.number, &gone, start);
@@ -120,61 +139,24 @@ impl Mount {
         let (mut gone, mut uncut) = (Vec::new(), Vec::new());
         let cut = file.cut();
         // Newest first, because what covered an older write may itself be gone.
-        let mut newer: Vec<Entry> = Vec::with_capacity(entries.len());
-        for entry in entries.iter().rev() {
-            let (has_outlived, since) = {
-                let inner = file.inner.lock();
-                (inner.outlived_cuts(entry), inner.cuts_since(entry.cut))
-            };
-            let may_be_cut = !cut.is_cutting() && !has_outlived;
-            let last_left = since.map_or(u64::MAX, |since| since.last_left_bytes);
-            if may_be_cut
-                && (self.ends_as_written(file, chain, entry, deadline).await?
-                    || self.is_there_beyond(file, chain, entry, last_left, deadline).await?)
-            {
-                uncut.push(entry.number);
-                newer.push(entry.clone());
-                continue;
-            }
-            // If the cuts are forgotten, they may have removed everything.
-            let length = since.map_or(Some(0), |since| since.truncated_to);
-            let mut left = entry.clone();
-            if let Some(length) = length.filter(|&length| entry.end > length)
-                && !self.outlived((file, chain), (entry, &newer), length, deadline).await?
-            {
-                // This mount itself may have truncated the file since the list was made.
-                let is_known = file
-                    .inner
-                    .lock()
-                    .kept()
-                    .end_of(entry.number)
-                    .is_none_or(|end| end <= length);
-                let why = match since {
-                    _ if is_known => "",
-                    None => "the file was cut too often since then to tell why",
-                    // The truncation came after the write, so it would have removed it in any case.
-                    Some(_) if entry.precedes_cuts => "",
-                    Some(_)
-                        if self
-                            .has_lost(file, chain, (entry, &(length..u64::MAX)), deadline)
-                            .await? =>
-                    {
-                        "they were lost before or after the file was truncated"
+        let mut left: Vec<Entry> = entries.iter().rev().cloned().collect();
+        let mut first = 0;
+        while first < left.len() {
+            let some = first..first + count_apart(&left[first..]);
+            let check = |at: usize| self.truncation_of((file, chain), (&left[at], &left[..at]), cut, deadline);
+            let checks = some.clone().map(|at| check(at).boxed()).collect();
+            let found: Vec<_> = overlapped(checks).try_collect().await?;
+            first = some.end;
+            for (entry, truncation) in left[some].iter_mut().zip(found) {
+                match truncation {
+                    Truncation::Missed => uncut.push(entry.number),
+                    Truncation::Stays => {}
+                    Truncation::To(length) => {
+                        gone.push((entry.number, length));
+                        entry.truncate(length);
                     }
-                    Some(_) => "",
-                };
-                if !why.is_empty() {
-                    return Err(Reason::LostBeforeCut {
-                        inode: file.inode,
-                        end: entry.end,
-                        why,
-                    }
-                    .into());
                 }
-                gone.push((entry.number, length));
-                left.truncate(length);
             }
-            newer.push(left);
         }
         if gone.is_empty() && uncut.is_empty() {
             return Ok(entries);
@@ -186,6 +168,57 @@ impl Mount {
         }
         drop(inner);
         Ok(still_kept(file, chain, &entries))
+    }
+
+    async fn truncation_of(
+        &self,
+        (file, chain): (&FileState, ChainId),
+        (entry, newer): (&Entry, &[Entry]),
+        cut: CutEpoch,
+        deadline: Instant,
+    ) -> Result<Truncation> {
+        let (has_outlived, since) = {
+            let inner = file.inner.lock();
+            (inner.outlived_cuts(entry), inner.cuts_since(entry.cut))
+        };
+        let may_be_cut = !cut.is_cutting() && !has_outlived;
+        let last_left = since.map_or(u64::MAX, |since| since.last_left_bytes);
+        if may_be_cut
+            && (self.ends_as_written(file, chain, entry, deadline).await?
+                || self.is_there_beyond(file, chain, entry, last_left, deadline).await?)
+        {
+            return Ok(Truncation::Missed);
+        }
+        // If the cuts are forgotten, they may have removed everything.
+        let length = since.map_or(Some(0), |since| since.truncated_to);
+        let Some(length) = length.filter(|&length| entry.end > length) else {
+            return Ok(Truncation::Stays);
+        };
+        if self.outlived((file, chain), (entry, newer), length, deadline).await? {
+            return Ok(Truncation::Stays);
+        }
+        // This mount itself may have truncated the file since the list was made.
+        let end = file.inner.lock().kept().end_of(entry.number);
+        let why = match since {
+            _ if end.is_none_or(|end| end <= length) => return Ok(Truncation::To(length)),
+            None => "the file was cut too often since then to tell why",
+            // The truncation came after the write, so it would have removed it in any case.
+            Some(_) if entry.precedes_cuts => return Ok(Truncation::To(length)),
+            Some(_)
+                if self
+                    .has_lost(file, chain, (entry, &(length..u64::MAX)), deadline)
+                    .await? =>
+            {
+                "they were lost before or after the file was truncated"
+            }
+            Some(_) => return Ok(Truncation::To(length)),
+        };
+        Err(Reason::LostBeforeCut {
+            inode: file.inode,
+            end: entry.end,
+            why,
+        }
+        .into())
     }
 
     /// Whether the chain has the bytes of a write from `length` on, except those that newer writes
@@ -203,7 +236,7 @@ impl Mount {
         let Some(bytes) = uncovered(entry, newer, length) else {
             return self.ends_as_written(file, chain, entry, deadline).await;
         };
-        for run in plan(&file.layout(), &bytes.extents) {
+        let is_missing = async |run: &PlannedRun<'_>| {
             let range = (run.first, run.blocks());
             let found = self.read_blocks(file, chain, run.chunk, range, deadline).await?;
             // Zeros that were written are not a hole.
@@ -211,11 +244,10 @@ impl Mount {
                 let block = BlockIndex(run.first.0 + at);
                 run.is_in(block, base) && run.reaches(block, base)
             };
-            if !(0..).zip(&found).all(is_in) {
-                return Ok(false);
-            }
-        }
-        Ok(true)
+            Ok(!(0..).zip(&found).all(is_in))
+        };
+        let runs = plan(&file.layout(), &bytes.extents);
+        Ok(!any(runs.iter().map(|run| is_missing(run).boxed()).collect()).await?)
     }
 
     /// Whether a block beyond `length` is as this write left it. If so, no truncation has hit the
@@ -228,20 +260,18 @@ impl Mount {
         length: u64,
         deadline: Instant,
     ) -> Result<bool> {
-        for run in &entry.runs {
+        let is_there = async |run: &WrittenRun| {
             let range = (run.first, run.blocks);
             let block = |at: u32| BlockIndex(run.first.0 + at);
             let start = |at: u32| file.layout().block_start(run.chunk, block(at));
             if start(run.blocks) <= length {
-                continue;
+                return Ok(false);
             }
             let found = self.read_blocks(file, chain, run.chunk, range, deadline).await?;
             let mut behind = (0..).zip(&found).filter(|&(at, _)| start(at) >= length);
-            if behind.any(|(at, (version, _))| *version == run.version && entry.is_held_by(run, block(at))) {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+            Ok(behind.any(|(at, (version, _))| *version == run.version && entry.is_held_by(run, block(at))))
+        };
+        any(entry.runs.iter().map(|run| is_there(run).boxed()).collect()).await
     }
 
     /// Whether the chain may have lost bytes of a write in this range, so that it was not a cut
@@ -257,10 +287,10 @@ impl Mount {
         (entry, removed): (&Entry, &Range<u64>),
         deadline: Instant,
     ) -> Result<bool> {
-        for run in &entry.runs {
+        let is_lost = async |run: &WrittenRun| {
             let start = |block| file.layout().block_start(run.chunk, BlockIndex(block));
             if start(run.first.0 + run.blocks) <= removed.start || start(run.first.0) >= removed.end {
-                continue;
+                return Ok(false);
             }
             let chunk = ChunkId::new(file.data(), run.chunk);
             let whose = (file.session, file.write_level);
@@ -270,11 +300,9 @@ impl Mount {
                 .await?;
             let revived = self.chunks.routing().current().chain(chain).map(|info| info.revived);
             let is_hidden = |revived| revived > run.version.epoch && found.version.epoch >= revived;
-            if found.version < run.version || revived.is_none_or(is_hidden) {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+            Ok(found.version < run.version || revived.is_none_or(is_hidden))
+        };
+        any(entry.runs.iter().map(|run| is_lost(run).boxed()).collect()).await
     }
 
     /// Whether the last block of a write is exactly as the write left it. If so, no cut has hit the
@@ -293,6 +321,21 @@ impl Mount {
         let version = found.first().map(|(version, _)| *version);
         Ok(version == entry.written_as(index, block))
     }
+}
+
+/// How many of the first writes can be checked together. What is left of a write matters to the
+/// older ones in its blocks, so no two of them may share a block.
+fn count_apart(entries: &[Entry]) -> usize {
+    let mut taken = BTreeSet::new();
+    let is_apart = |entry: &&Entry| {
+        let blocks = entry
+            .runs
+            .iter()
+            .flat_map(|run| (0..run.blocks).map(|at| (run.chunk, run.first.0 + at)));
+        let blocks: BTreeSet<_> = blocks.collect();
+        blocks.into_iter().all(|block| taken.insert(block))
+    };
+    entries.iter().take(AT_A_TIME).take_while(is_apart).count()
 }
 
 /// These writes, as far as they are still kept.

@@ -18,7 +18,7 @@ use dfs_tasks::trace;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::waiting::join_all;
+use super::waiting::{finish_all, join_all};
 use crate::chunks::Durability;
 use crate::mount::Mount;
 use crate::mount::reason::Reason;
@@ -295,25 +295,29 @@ impl Mount {
             .sync(chain, level, VOUCHES_FOR_NOTHING, whose, deadline)
             .await?;
         let table = self.chunks.routing().current();
+        let revived = table.chain(chain).map_or(Epoch(0), |info| info.revived);
+        let mut checks: Vec<BoxFuture<'_, Result<()>>> = Vec::new();
         for (index, version) in self.chunks.seen_of(file.data()) {
-            let revived = table.chain(chain).map_or(Epoch(0), |info| info.revived);
             if version.epoch >= revived || file.chain_of(&table, index)? != chain {
                 continue;
             }
-            let chunk = ChunkId::new(file.data(), index);
-            if self
-                .chunks
-                .lost_since(chain, (file.inode, chunk), version, file.session, deadline)
-                .await?
-            {
-                return Err(Reason::ReadThenLost {
-                    inode: file.inode,
-                    chunk: index,
-                    chain,
+            checks.push(Box::pin(async move {
+                let chunk = (file.inode, ChunkId::new(file.data(), index));
+                if self
+                    .chunks
+                    .lost_since(chain, chunk, version, file.session, deadline)
+                    .await?
+                {
+                    return Err(Reason::ReadThenLost {
+                        inode: file.inode,
+                        chunk: index,
+                        chain,
+                    }
+                    .into());
                 }
-                .into());
-            }
+                Ok(())
+            }));
         }
-        Ok(())
+        finish_all(checks).await
     }
 }

@@ -24,13 +24,12 @@ use dfs_file::blocks::{PlannedRun, plan};
 use dfs_file::fate::{BlockFate, Fate, FoundBlock, fate, merged, touched};
 use dfs_file::spans::KeptSpans;
 use dfs_net::BoxFuture;
-use futures_util::StreamExt;
 use tokio::sync::SemaphorePermit;
 use tokio::time::Instant;
 
 use super::fsync::VOUCHES_FOR_NOTHING;
 use super::layers::absent;
-use super::waiting::{AT_A_TIME, overlapped, timeout};
+use super::waiting::{AT_A_TIME, finish_all, timeout};
 use crate::chunks::Durability;
 use crate::mount::Mount;
 use crate::mount::reason::Reason;
@@ -355,12 +354,6 @@ impl Mount {
             Ok(())
         })
     }
-}
-
-/// Returns the first error. No request is abandoned, so that each write that succeeds is recorded.
-async fn finish_all(requests: Vec<BoxFuture<'_, Result<()>>>) -> Result<()> {
-    let outcomes: Vec<_> = overlapped(requests).collect().await;
-    outcomes.into_iter().collect()
 }
 
 /// How many bytes of a block lie before this offset.

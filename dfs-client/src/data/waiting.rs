@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use dfs_common::Result;
 use dfs_net::BoxFuture;
-use futures_util::{Stream, StreamExt, stream};
+use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use tokio::sync::RwLockWriteGuard;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -59,4 +59,21 @@ pub(super) const AT_A_TIME: usize = 32;
 /// and a file thousands of unsynced runs. So many round trips in a row may outlast a deadline.
 pub(super) fn overlapped<T>(requests: Vec<BoxFuture<'_, T>>) -> impl Stream<Item = T> {
     stream::iter(requests).buffered(AT_A_TIME)
+}
+
+/// Returns the first error. No request is abandoned, so that each write that succeeds is recorded.
+pub(super) async fn finish_all(requests: Vec<BoxFuture<'_, Result<()>>>) -> Result<()> {
+    let outcomes: Vec<_> = overlapped(requests).collect().await;
+    outcomes.into_iter().collect()
+}
+
+/// Whether one of these reads answers yes. Those after the first yes or error are abandoned.
+pub(super) async fn any(reads: Vec<BoxFuture<'_, Result<bool>>>) -> Result<bool> {
+    let mut answers = overlapped(reads);
+    while let Some(answer) = answers.try_next().await? {
+        if answer {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
