@@ -115,7 +115,7 @@ mod tests {
             "role",
             "string",
             "yes",
-            "`meta`, `storage`, `keys` or `mount`; a command has none",
+            "`meta`, `storage`, `keys`, `mount` or `gateway`; a command has none",
         ),
         (
             "node",
