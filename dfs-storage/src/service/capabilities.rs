@@ -8,7 +8,7 @@
 //! A mount writes to new files before the group knows them. One capability covers the data ids that
 //! it has reserved, for writing only, so that the group still learns of everything that is read.
 
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 use std::num::NonZeroUsize;
 
 use dfs_common::wire::storage::{PRESENTED_MAX, StorageRequest};
@@ -22,8 +22,9 @@ use parking_lot::Mutex;
 /// capability again.
 const DATA_IDS_MAX: NonZeroUsize = NonZeroUsize::new(1 << 16).unwrap();
 
-/// Sessions of one user that are remembered for one data id.
-const SESSIONS_MAX: usize = 64;
+/// Capabilities of one user that are remembered for one data id: one for each session and snapshot.
+/// Those of one request must fit, since a clone may have its own data id among its bases.
+const SESSIONS_MAX: usize = PRESENTED_MAX;
 
 /// Users whose capabilities for reserved numbers are remembered, with up to [`SESSIONS_MAX`] each.
 const CREATORS_MAX: NonZeroUsize = NonZeroUsize::new(1 << 12).unwrap();
@@ -51,7 +52,8 @@ dfs_common::error_code!(CapabilityError {
     NoKey => Overloaded,
 });
 
-type OfData = BTreeMap<(SessionId, Option<SnapshotSlot>), Capability>;
+/// In the order in which they were shown.
+type OfData = VecDeque<Capability>;
 
 struct CapabilityCache {
     files: LruCache<(UserId, DataId), OfData>,
@@ -145,20 +147,21 @@ impl Capabilities {
                 of_user.truncate(SESSIONS_MAX);
                 continue;
             }
-            let of_data = known.files.get_or_insert_mut((user, capability.data), BTreeMap::new);
+            let of_data = known.files.get_or_insert_mut((user, capability.data), VecDeque::new);
             // Capabilities of earlier epochs are no longer valid.
-            of_data.retain(|_, known| known.epoch >= capability.epoch);
+            of_data.retain(|known| known.epoch >= capability.epoch);
+            of_data.retain(|known| (known.session, known.snapshot) != (capability.session, capability.snapshot));
             if of_data.len() >= SESSIONS_MAX {
-                of_data.pop_first();
+                of_data.pop_front();
             }
-            of_data.insert((capability.session, capability.snapshot), *capability);
+            of_data.push_back(*capability);
         }
         Ok(())
     }
 
     /// The table of the file whose capability the user has presented.
     pub(crate) fn table_of(&self, user: UserId, data: DataId) -> Option<ChainTableId> {
-        Some(self.0.lock().files.peek(&(user, data))?.values().next()?.table)
+        Some(self.0.lock().files.peek(&(user, data))?.back()?.table)
     }
 
     /// Replaces the volume that a user's request names by that of the capability.
@@ -175,7 +178,7 @@ impl Capabilities {
         let own = data
             .and_then(|data| known.files.peek(&(user, data)))
             .into_iter()
-            .flat_map(|all| all.values());
+            .flatten();
         let capability = own.filter(|it| it.snapshot.is_none()).max_by_key(|it| it.epoch);
         *volume = capability.map_or(VolumeId::UNKNOWN, |it| it.volume);
     }
@@ -206,7 +209,7 @@ impl Capabilities {
         let mut known = self.0.lock();
         let mut is_allowed = |data: &DataId| {
             let of_data = known.files.get(&(user, *data));
-            of_data.is_some_and(|sessions| sessions.values().any(fits))
+            of_data.is_some_and(|sessions| sessions.iter().any(fits))
                 || known
                     .reserved
                     .get(&user)
@@ -369,5 +372,31 @@ mod tests {
         }
         known.present(Some(key(4)), ALICE, &[grant(4, 5)]).unwrap();
         assert!(known.check(Some(key(4)), ALICE, &read(9, 5)).is_ok());
+    }
+
+    #[test]
+    fn capabilities_that_are_shown_together_do_not_evict_each_other() {
+        let known = Capabilities::default();
+        let grant = |session, snapshot: Option<u32>| {
+            let of = dfs_common::access::DataPlace {
+                snapshot: snapshot.map(SnapshotSlot),
+                ..place(9, CutEpoch::NONE)
+            };
+            key(3).grant(ALICE, SessionId(session), of, (true, false))
+        };
+        for slot in 1..200 {
+            known.present(Some(key(3)), ALICE, &[grant(6, Some(slot))]).unwrap();
+        }
+        let slots = [Some(200), Some(7), None];
+        known
+            .present(Some(key(3)), ALICE, &slots.map(|slot| grant(5, slot)))
+            .unwrap();
+        for slot in slots {
+            let mut request = read(9, 5);
+            if let StorageRequest::Read { snapshot, .. } = &mut request {
+                *snapshot = slot.map(SnapshotSlot);
+            }
+            assert!(known.check(Some(key(3)), ALICE, &request).is_ok(), "{slot:?}");
+        }
     }
 }

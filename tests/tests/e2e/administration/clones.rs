@@ -15,6 +15,11 @@ fn clones_obey_permissions_and_quotas_and_shredding_names_them() {
 }
 
 #[test]
+fn a_user_reads_a_file_that_was_cloned_many_times() {
+    script(&DevCluster::up(), "clones/many-bases");
+}
+
+#[test]
 #[ignore = "long: cargo xtask long snapshots"]
 fn measure_clones_and_compare_many_with_their_model() {
     long_script(&DevCluster::up_on_disk(), "clones/costs");
