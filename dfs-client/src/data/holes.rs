@@ -111,10 +111,14 @@ impl Mount {
             }
             self.drain(file, deadline).await?;
             let found = loop {
-                let data = file.follow().0.data;
+                let (data, layers) = (file.follow().0.data, file.layers());
                 let found = match what {
-                    Seek::Data => self.next_data(file, offset, deadline).await?.filter(|&at| at < length),
-                    Seek::Hole => Some(self.next_hole(file, offset, length, deadline).await?),
+                    Seek::Data => self.next_data(file, offset, deadline).await,
+                    Seek::Hole => self.next_hole(file, offset, length, deadline).await.map(Some),
+                };
+                let found = match found {
+                    Err(error) if self.has_lost_base(file, &layers, &error, deadline).await => continue,
+                    found => found?.filter(|&at| what == Seek::Hole || at < length),
                 };
                 if !self.has_left(file, data, deadline).await? {
                     break found;

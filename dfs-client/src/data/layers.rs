@@ -195,10 +195,13 @@ impl Mount {
         error: &Error,
         deadline: Instant,
     ) -> bool {
-        // Purged shards look like damaged ones.
-        (error.code == ErrorCode::StaleInode || (error.code == ErrorCode::Corrupt && layers.cold().is_some()))
-            && !layers.is_empty()
-            && self.refresh(file, deadline).await.is_ok()
-            && file.layers() != *layers
+        let may_be_gone = match error.code {
+            // A user gets capabilities only for the bases that the file shows now.
+            ErrorCode::StaleInode | ErrorCode::NoCapability => !layers.is_empty(),
+            // Purged shards look like damaged ones.
+            ErrorCode::Corrupt => layers.cold().is_some(),
+            _ => false,
+        };
+        may_be_gone && self.refresh(file, deadline).await.is_ok() && file.layers() != *layers
     }
 }

@@ -16,6 +16,7 @@ mod harness;
 mod holds;
 mod inline;
 mod late_answers;
+mod lost_bases;
 mod lying_nodes;
 mod model;
 mod model_regressions;
