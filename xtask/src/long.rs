@@ -214,12 +214,7 @@ const ALL: &[Long] = &[
         name: "health",
         takes: "25 min",
         what: "raises and clears every code of `dfs health` on real clusters",
-        run: |more| {
-            ignored_tests(&with(
-                &["administration::", "--skip", "_at_length::", "--skip", "::tiering::"],
-                more,
-            ))
-        },
+        run: |more| ignored_tests(&with(&["administration::codes::"], more)),
     },
     Long {
         name: "snapshots",
