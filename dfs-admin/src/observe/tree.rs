@@ -59,6 +59,19 @@ pub(crate) fn hops(root: &SourcedSpan, all: &[SourcedSpan]) -> Vec<Hop> {
     subtree(root, (root.1.start.nanos, 0), &children, &mut BTreeSet::new())
 }
 
+/// The hop with the most time of its own, among those that the request has waited for. A step that
+/// outlasts its parent in the same process went on in the background, such as the write to the last
+/// member of a chain. A server's step may outlast a call that was given up, and then explains it.
+pub(crate) fn slowest_awaited(hops: &[Hop]) -> Option<&Hop> {
+    let mut path: Vec<&Hop> = Vec::new();
+    let awaited = hops.iter().filter(|hop| {
+        path.truncate(hop.depth);
+        path.push(hop);
+        path.is_sorted_by(|outer, inner| outer.node != inner.node || inner.took_ns <= outer.took_ns)
+    });
+    awaited.max_by_key(|hop| hop.own_ns)
+}
+
 fn subtree(
     (node, span): &SourcedSpan,
     (begun, depth): (i64, usize),
@@ -142,5 +155,22 @@ mod tests {
             .map(|hop| (hop.depth, hop.own_ns, hop.count))
             .collect();
         assert_eq!(found, [(0, 55, 1), (1, 30, 2), (1, 0, 1), (2, 100, 1)]);
+    }
+
+    #[test]
+    fn work_in_the_background_is_not_the_cause() {
+        let on = |node: &str, (_, span): SourcedSpan| (node.to_owned(), span);
+        let slowest = |all: &[SourcedSpan]| slowest_awaited(&hops(&all[0], all)).map(|hop| hop.took_ns);
+        let mut all = vec![
+            span(1, 0, (0, 100), None),
+            span(2, 1, (0, 70), None),
+            span(3, 1, (70, 30), None),
+            on("head", span(4, 3, (75, 20), None)),
+            on("head", span(5, 4, (80, 900), None)),
+            on("tail", span(6, 5, (85, 800), None)),
+        ];
+        assert_eq!(slowest(&all), Some(70));
+        all[3].1.took_ns = 950;
+        assert_eq!(slowest(&all), Some(800), "the call was given up");
     }
 }

@@ -12,7 +12,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::sources::{SourcedSpan, Sources};
-use super::tree::{Hop, hops};
+use super::tree::{Hop, hops, slowest_awaited};
 use crate::admin::Admin;
 use crate::paths::place::Place;
 use crate::paths::target::Target;
@@ -152,7 +152,7 @@ fn view((mount, span): &SourcedSpan, hops: Vec<Hop>, path: Option<String>) -> Wh
 
 /// Where most of the time went, and what to look at.
 fn slowest(hops: &[Hop]) -> (String, &'static str) {
-    let Some(hop) = hops.iter().max_by_key(|hop| hop.own_ns) else {
+    let Some(hop) = slowest_awaited(hops) else {
         return Default::default();
     };
     let next = match hop.what.as_str() {

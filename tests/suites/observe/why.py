@@ -61,7 +61,9 @@ explain("key refused", "NoKey", lambda: read(f"{third}/gone/file"))
 
 # A mount tries again when a chain changes, so a program only waits.
 write(f"{MOUNT}/waits")
-with Paused(pid("storage-1")):
+# Nobody waits for the last member.
+head = ask(f"where {MOUNT}/waits")["chunks"][0]["chain"]["members"][0]["name"]
+with Paused(pid(head)):
     line = [DFS, "trace", "run", "dd", "if=/dev/zero", f"of={MOUNT}/waits", "count=1", "conv=fsync"]
     trace = subprocess.run(line, capture_output=True, text=True, check=True).stderr.split()[-1]
 why = ask(f"why {trace}")
