@@ -102,7 +102,10 @@ fn a_metadata_server_is_moved_by_a_verb() {
             ["meta", "move", "storage-1", "127.0.0.1:1"],
             "not the name of a metadata server",
         ),
-        (["meta", "move", MOVED, "0.0.0.0:7"], "nobody can call a server at 0.0.0.0"),
+        (
+            ["meta", "move", MOVED, "0.0.0.0:7"],
+            "nobody can call a server at 0.0.0.0",
+        ),
         (["meta", "move", MOVED, "127.0.0.1"], "HOST:PORT"),
     ];
     for (arguments, says) in wrong {

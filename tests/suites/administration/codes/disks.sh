@@ -6,7 +6,9 @@
 
 write file; soon dfs health; sleep 3; stop storage-2 storage-3; rot storage-1; dfs scrub start --node 1 || true
 survives DATA_DAMAGED; start storage-2 storage-3; cleared DATA_DAMAGED
-soon dfs health; for node in storage-1 storage-2 storage-3; do rot $node; done; dfs scrub start || true
+# A new file, because `rot` does not find the repaired block in its small record.
+rm "$M/file"; write file; soon dfs health; sleep 3
+for node in storage-1 storage-2 storage-3; do rot $node; done; dfs scrub start || true
 survives DATA_LOST; stop storage-1 storage-2 storage-3; sleep 3; says DATA_LOST dfs health
 start storage-1 storage-2 storage-3; sleep 3; raised DATA_LOST; rm "$M/file"; cleared DATA_LOST
 
