@@ -13,6 +13,8 @@ struct Long {
     run: fn(&[String]) -> Result<()>,
 }
 
+const POSTGRESQL: (&str, &str) = ("pgbench", "postgresql");
+
 const ALL: &[Long] = &[
     Long {
         name: "variants",
@@ -162,6 +164,8 @@ const ALL: &[Long] = &[
         takes: "some hours",
         what: "fsx, stress-ng, CPython, git, SQLite, pgbench, 2 and 200 mounts, a million files; or tests by name",
         run: |more| {
+            tools::install_missing(&[POSTGRESQL, ("stress-ng", "stress-ng")])?;
+            tools::install_with_apt(crate::steps::Lane::Front, &["libpython3.11-testsuite"])?;
             let others = [
                 "keys::",
                 "members::",
@@ -276,7 +280,7 @@ const ALL: &[Long] = &[
         what: "the package, its boot with systemd, the image, an upgrade from 76cfdf84, growth to 24 nodes, long round trips, 1,000 simulated nodes",
         run: |more| {
             let (old, image) = (releases::build("76cfdf84")?, package::image()?);
-            tools::install_packagers(&[("lintian", "lintian"), ("systemd-nspawn", "systemd-container")])?;
+            tools::install_missing(&[("lintian", "lintian"), ("systemd-nspawn", "systemd-container")])?;
             let mut tests = testing::ignored_end_to_end()?;
             tests
                 .env("DFS_RELEASE", old)
@@ -296,7 +300,11 @@ const ALL: &[Long] = &[
         name: "observe",
         takes: "50 min",
         what: "Prometheus, an OTLP collector, rsyslog, tmux, Chromium with axe-core; an SLA of 30 min with 10 faults",
-        run: |more| ignored_tests(&with(&["observe::"], more)),
+        run: |more| {
+            tools::install_missing(&[("rsyslogd", "rsyslog"), ("tmux", "tmux")])?;
+            tools::install_chromium()?;
+            ignored_tests(&with(&["observe::"], more))
+        },
     },
     Long {
         name: "api",
@@ -318,7 +326,8 @@ const ALL: &[Long] = &[
         takes: "25 min",
         what: "builds aee6836f; clusters under load go forward, back and forward, one with apt and systemd; PostgreSQL on a replaced mount",
         run: |more| {
-            tools::install_packagers(&[("mmdebstrap", "mmdebstrap"), ("systemd-nspawn", "systemd-container")])?;
+            let nspawn = ("systemd-nspawn", "systemd-container");
+            tools::install_missing(&[("mmdebstrap", "mmdebstrap"), nspawn, POSTGRESQL])?;
             let mut tests = testing::ignored_end_to_end()?;
             tests.env("DFS_PACKAGE", package::debian()?);
             tests.env("DFS_RELEASE", releases::build(releases::LATEST)?);
@@ -342,7 +351,7 @@ const ALL: &[Long] = &[
         what: "NFS and SMB clients on two servers each, while a storage node is killed; smbprotocol is from PyPI",
         run: |more| {
             let servers = [("ganesha.nfsd", "nfs-ganesha"), ("smbd", "samba")];
-            tools::install_packagers(&servers)?;
+            tools::install_missing(&servers)?;
             tools::install_with_apt(crate::steps::Lane::Front, &["nfs-ganesha-vfs", "libnfs13"])?;
             ignored_tests(&with(&["exports::nfs"], more))
         },

@@ -22,7 +22,8 @@ fn maintainer() -> String {
 
 /// Returns the path of the package.
 pub(crate) fn debian() -> Result<PathBuf> {
-    tools::install_packagers(&[("dpkg-shlibdeps", "dpkg-dev")])?;
+    tools::install_missing(&[("dpkg-shlibdeps", "dpkg-dev")])?;
+    tools::install_cargo_deb()?;
     run::run(&mut cargo("build --release --locked --package dfs-cli"))?;
     write_generated_files()?;
     let package = target().join(format!("debian/dfs_{VERSION}.deb"));
@@ -62,7 +63,7 @@ fn write_generated_files() -> Result<()> {
 /// The image has the release of Debian that runs here, whose libraries the program was linked with.
 pub(crate) fn image() -> Result<PathBuf> {
     let package = debian()?;
-    tools::install_packagers(&[("mmdebstrap", "mmdebstrap"), ("umoci", "umoci")])?;
+    tools::install_missing(&[("mmdebstrap", "mmdebstrap"), ("umoci", "umoci")])?;
     let release = fs::read_to_string("/etc/os-release")?;
     let suite = release.lines().find_map(|line| line.strip_prefix("VERSION_CODENAME="));
     let (files, layout) = (target().join("debian/root.tar"), target().join("image"));

@@ -94,9 +94,21 @@ pub(crate) fn install_packages(lane: Lane) -> Result<()> {
 }
 
 /// Installs cargo-deb, and the packages of those programs that are missing.
-pub(crate) fn install_packagers(programs: &[(&str, &str)]) -> Result<()> {
+/// Each pair is a program and its Debian package.
+pub(crate) fn install_missing(programs: &[(&str, &str)]) -> Result<()> {
     let missing = programs.iter().filter(|(program, _)| !is_installed(program));
-    install_with_apt(Lane::Front, &missing.map(|(_, package)| *package).collect::<Vec<_>>())?;
+    install_with_apt(Lane::Front, &missing.map(|(_, package)| *package).collect::<Vec<_>>())
+}
+
+pub(crate) fn install_chromium() -> Result<()> {
+    install_missing(&[
+        ("chromium", "chromium"),
+        ("chromedriver", "chromium-driver"),
+        ("npm", "npm"),
+    ])
+}
+
+pub(crate) fn install_cargo_deb() -> Result<()> {
     if is_installed("cargo-deb") {
         return Ok(());
     }
@@ -145,8 +157,8 @@ pub(crate) fn install_programs(lane: Lane) -> Result<()> {
 
 /// Installs what `long gateway` needs. Returns the directory of its Python and its Node modules.
 pub(crate) fn install_gateway_clients() -> Result<PathBuf> {
-    install_packagers(&["chromium", "haproxy", "npm", "openssl", "rclone", "restic"].map(|name| (name, name)))?;
-    install_packagers(&[("chromedriver", "chromium-driver")])?;
+    install_missing(&["haproxy", "openssl", "rclone", "restic"].map(|name| (name, name)))?;
+    install_chromium()?;
     let (lane, directory) = (Lane::Front, tools().join("gateway"));
     let pip = directory.join("bin/pip");
     if !pip.exists() {
