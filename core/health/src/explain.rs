@@ -421,7 +421,7 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
         Health::Degraded,
         "A server has not reported to the new metadata leader yet",
         [
-            "The metadata servers have just elected a leader.",
+            "The metadata servers have just elected a leader, or a storage node has just restarted.",
             "None. Until the server reports, its earlier findings stay, and new ones are unknown.",
             "Ask again. Within five seconds the server has reported, or counts as down.",
         ],

@@ -154,7 +154,7 @@ impl Findings {
             }
         }
         for name in &status.unheard {
-            let detail = format!("{name} has not reported to the new metadata leader yet");
+            let detail = format!("{name} has not reported to the new metadata leader yet, or has just restarted");
             self.add(
                 HealthCode::NotReported,
                 &name.to_string(),

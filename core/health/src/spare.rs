@@ -41,6 +41,16 @@ pub fn needed_for(status: &ClusterStatus, server: NodeName) -> Option<String> {
     if server.role == Role::Storage {
         let is_it = |node| NodeName::from(node) == server;
         let routing = &status.routing;
+        // The table does not show yet what has become of that node's copies.
+        let unknown = status
+            .unheard
+            .iter()
+            .find(|it| it.role == Role::Storage && **it != server);
+        if let Some(other) = unknown
+            && routing.chains.values().any(|chain| chain.serving().any(is_it))
+        {
+            return Some(format!("{other} has not reported since an election or its restart"));
+        }
         let is_alone = |chain: &&dfs_common::ChainInfo| chain.serving().any(is_it) && chain.serving().count() == 1;
         let mut sets = routing
             .shard_chains()

@@ -571,3 +571,12 @@ fn the_document_is_what_the_code_says() {
         "docs/reference/health.md is out of date: run this test with UPDATE_DOCS=1"
     );
 }
+
+#[test]
+fn no_storage_node_can_be_spared_while_another_is_unheard() {
+    let mut status = healthy();
+    let can_spare = |status: &ClusterStatus| [1, 2].map(|id| needed_for(status, StorageId(id).into()).is_none());
+    assert_eq!(can_spare(&status), [true, true]);
+    status.unheard.push(StorageId(2).into());
+    assert_eq!(can_spare(&status), [false, true]);
+}

@@ -51,7 +51,7 @@ pub(super) struct SoftStatus {
     pub(super) sessions: u64,
     /// For how long this server has led.
     pub(super) led_ms: u64,
-    /// Storage nodes that count as alive and have not reported to this leader.
+    /// Storage nodes that count as alive, and whose process in the table does not report here.
     pub(super) unheard: Vec<StorageId>,
     /// Clients whose clocks are wrong, with the nanoseconds by which each is ahead.
     pub(super) wrong_clocks: BTreeMap<SessionId, i64>,
@@ -102,7 +102,7 @@ impl Leader {
             resyncs: Vec::new(),
             sessions: self.sessions.len() as u64,
             led_ms: now.since(self.began),
-            unheard: Vec::new(),
+            unheard: self.leases.unheard(routing),
             wrong_clocks: self.sessions.wrong_clocks(),
             configured: Configurations {
                 nodes: BTreeMap::new(),
@@ -138,8 +138,6 @@ impl Leader {
             };
             status.resyncs.extend(report.resyncs.iter().filter(current).cloned());
         }
-        let alive = routing.nodes.values().filter(|info| info.alive).map(|info| info.id);
-        status.unheard = alive.filter(|id| !status.configured.nodes.contains_key(id)).collect();
         status
     }
 }

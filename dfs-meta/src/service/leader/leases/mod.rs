@@ -271,6 +271,20 @@ impl Leases {
         }
     }
 
+    /// Nodes that the table shows as alive, although this leader has not heard that process or
+    /// knows that it has ended. Their chains have fewer good copies than the table says, or may.
+    pub(super) fn unheard(&self, routing: &RoutingTable) -> Vec<StorageId> {
+        let runs = |id: StorageId, process: Incarnation| {
+            self.nodes.get(&id).is_some_and(|node| node.incarnation == process)
+                && !self.dead.contains_key(&(id, process))
+        };
+        let alive = routing.nodes.values().filter(|info| info.alive);
+        alive
+            .filter(|info| !runs(info.id, info.incarnation))
+            .map(|info| info.id)
+            .collect()
+    }
+
     /// The store of a live node that reports a fault.
     pub(in crate::service) fn faulty(&self, now: Moment, id: StorageId) -> Option<StoreId> {
         let node = self.nodes.get(&id)?;

@@ -516,3 +516,22 @@ fn a_new_leader_waits_a_lease_and_judges_restarts_together() {
         assert_eq!(chain.serving().count(), 1, "all were in sync, so one may serve");
     }
 }
+
+#[test]
+fn a_node_is_unheard_until_the_table_shows_the_process_that_runs() {
+    let mut world = World::running();
+    let unheard = |world: &World| world.leases.unheard(&world.routing);
+    assert_eq!(unheard(&world), []);
+    world.leases.died(world.now, StorageId(2), Incarnation(1));
+    assert_eq!(unheard(&world), [StorageId(2)]);
+
+    // After a power cut, a new leader hears new processes.
+    world.leases = Leases::new(world.now, &world.routing);
+    assert_eq!(unheard(&world).len(), 3);
+    for node in 1..=3 {
+        world.beat(node, 2);
+    }
+    assert_eq!(unheard(&world).len(), 3, "the table still has all in sync");
+    world.fold();
+    assert_eq!(unheard(&world), []);
+}
