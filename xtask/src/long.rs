@@ -303,6 +303,8 @@ const ALL: &[Long] = &[
         run: |more| {
             tools::install_missing(&[("rsyslogd", "rsyslog"), ("tmux", "tmux")])?;
             tools::install_chromium()?;
+            // The gate's unpacked copy does not find its templates, and so does not start.
+            tools::install_with_apt(crate::steps::Lane::Front, &["prometheus-alertmanager"])?;
             ignored_tests(&with(&["observe::"], more))
         },
     },
