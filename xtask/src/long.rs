@@ -18,7 +18,7 @@ const POSTGRESQL: (&str, &str) = ("pgbench", "postgresql");
 const ALL: &[Long] = &[
     Long {
         name: "variants",
-        takes: "35 min",
+        takes: "12 min",
         what: "end-to-end tests of which the gate runs a smaller one of the same kind",
         run: |_| testing::variants(),
     },
