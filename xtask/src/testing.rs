@@ -127,10 +127,10 @@ pub(crate) fn variants() -> Result<()> {
 /// The long end-to-end tests on the shipped program, one at a time and with their output.
 pub(crate) fn ignored_end_to_end() -> Result<Command> {
     install_tools()?;
+    let logs = target().join("failures");
+    std::fs::create_dir_all(&logs)?;
     let mut tests = Gate.cargo("test", "--test e2e -- --ignored --nocapture --test-threads 1");
-    tests
-        .env("DFS_BINARY", shipped_program()?)
-        .env("DFS_TEST_LOGS", target().join("failures"));
+    tests.env("DFS_BINARY", shipped_program()?).env("DFS_TEST_LOGS", logs);
     Ok(tests)
 }
 
