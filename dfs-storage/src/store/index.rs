@@ -35,6 +35,9 @@ pub(super) struct SegmentFile {
 pub(super) struct Segment {
     pub(super) file: Arc<SegmentFile>,
     pub(super) live_bytes: u64,
+    /// Records that say where a whole chunk is, as far as they were appended since the start.
+    /// Compaction would write them again.
+    pub(super) state_bytes: u64,
     /// `Some` once nothing more is appended to it.
     pub(super) sealed: Option<SegmentEnd>,
     /// Extents of staged copies in this segment.
@@ -48,6 +51,7 @@ impl Segment {
         Self {
             file,
             live_bytes: 0,
+            state_bytes: 0,
             sealed: None,
             staged: 0,
             rotten: false,

@@ -2,9 +2,11 @@
 //! chunk by the copy.
 //!
 //! The parts are `Data` records, to which nothing refers until the final `State` record. After a
-//! crash before that, the old chunk is as it was and the parts are dead.
+//! crash before that, the old chunk is as it was and the parts are dead. A segment with staged parts
+//! cannot be compacted, so a copy that has failed or stopped must not stay.
 
 use std::collections::BTreeMap;
+use std::time::Instant;
 
 use bytes::Bytes;
 use dfs_common::wire::storage::{BlockRun, ChunkMemory, Origin};
@@ -48,7 +50,7 @@ impl ChunkStore {
         self.log.install_begin(chain, chunk)
     }
 
-    /// Adds runs to the staged copy; payload as in [`super::ChunkRead`].
+    /// Adds runs to the staged copy; payload as in [`super::ChunkRead`]. A failure drops the copy.
     pub fn install_part(
         &self,
         chunk: ChunkId,
@@ -56,7 +58,8 @@ impl ChunkStore {
         runs: &[BlockRun],
         payload: &Bytes,
     ) -> Result<(), StoreError> {
-        self.log.install_part(chunk, pin, runs, payload)
+        let added = self.log.install_part(chunk, pin, runs, payload);
+        added.inspect_err(|_| self.log.unstage(chunk))
     }
 
     /// Replaces the chunk by its staged copy, all or nothing.
@@ -78,6 +81,15 @@ impl Log {
         self.release(staged.as_ref());
     }
 
+    /// Drops the copies whose senders have stopped.
+    pub(super) fn drop_abandoned_copies(&self) {
+        let is_abandoned = |_: &ChunkId, copy: &mut StagedCopy| copy.heard.elapsed() >= self.copy_kept_for;
+        let abandoned: Vec<_> = self.lock().staged.extract_if(is_abandoned).collect();
+        for (_, copy) in &abandoned {
+            self.release(Some(copy));
+        }
+    }
+
     fn release(&self, staged: Option<&StagedCopy>) {
         let Some(staged) = staged else { return };
         let mut index = self.index.write();
@@ -92,8 +104,8 @@ impl Log {
         self.unstage(chunk);
         let mut state = self.lock();
         state.check()?;
-        let extents = BTreeMap::new();
-        state.staged.insert(chunk, StagedCopy { chain, extents });
+        let (heard, extents) = (Instant::now(), BTreeMap::new());
+        state.staged.insert(chunk, StagedCopy { chain, heard, extents });
         Ok(())
     }
 
@@ -125,6 +137,7 @@ impl Log {
             if before.is_some_and(|(_, before)| before.end() > extent.first.0) {
                 return Err(invalid(format!("the copy contains block {} twice", run.first)));
             }
+            staged.heard = Instant::now();
             staged.extents.insert((pin, extent.first.0), extent);
             if let Some(segment) = self.index.write().segments.get_mut(&extent.sequence) {
                 segment.staged += 1;

@@ -17,8 +17,8 @@ use dfs_disk::meaning;
 
 use super::entry::Extent;
 use super::error::StoreError;
-use super::format::{DATA_START, Kind, SEGMENT_HEADER_BYTES, SegmentHeader, SegmentHeaderRead, Sequence};
-use super::index::{IndexChange, SegmentEnd, SegmentFile};
+use super::format::{Kind, SEGMENT_HEADER_BYTES, SegmentHeader, SegmentHeaderRead, Sequence};
+use super::index::IndexChange;
 use super::log::{Draft, Log, State};
 use super::places::Places;
 use super::quiet::Slack;
@@ -26,21 +26,11 @@ use super::read::read_extent;
 use super::scan::list_chunks;
 use super::segments::{FreeSegment, RESERVE_SEGMENTS, free_header, segment_name};
 use super::types::{MaintainReport, Urgency};
-
-/// A segment is compacted when less than this part of it is live.
-const COMPACT_BELOW_PERCENT: u64 = 50;
-
-/// Unless space is short, dead bytes are tolerated up to the capacity divided by this: they cost
-/// only space.
-const DEAD_SLACK_FRACTION: u64 = 50;
+use super::victims::Victim;
 
 /// The log is quiet if less than the size of a segment divided by this was written since the last
 /// step.
 const QUIET_FRACTION: u64 = 16;
-
-/// A store at rest keeps no more dead bytes than live ones, or than this many segments if that is
-/// more.
-const DEAD_SEGMENTS_AT_REST: u64 = 2;
 
 /// Free segments that a store at rest keeps in addition to the reserve: this many, and one for
 /// every `READY_FRACTION` in use.
@@ -50,22 +40,8 @@ const READY_FRACTION: u32 = 8;
 /// Segment files that are removed in one step.
 const GIVEN_BACK_AT_ONCE: u32 = 8;
 
-/// [`COMPACT_BELOW_PERCENT`] while space is short: any gain counts then.
-const COMPACT_BELOW_PERCENT_WHEN_FULL: u64 = 95;
-
-/// Space is short when no more than this many segments are available in addition to the reserve.
-const SHORT_SEGMENTS: u32 = 1;
-
 /// Pages of shards that one step reads after a start.
 const SETTLED_PAGES: usize = 2_048;
-
-struct Victim {
-    file: Arc<SegmentFile>,
-    sealed: SegmentEnd,
-    live_bytes: u64,
-    /// Space is short: writers may wait for this.
-    urgent: bool,
-}
 
 /// How background work yields to everything else; see [`super::ChunkStore::maintain`].
 pub(super) type Pace<'a> = &'a dyn Fn(Duration) -> Option<Duration>;
@@ -78,8 +54,7 @@ impl State {
     fn surplus(&self) -> u32 {
         let free = self.free.len() as u32;
         let kept = RESERVE_SEGMENTS + READY_SEGMENTS + self.slots.saturating_sub(free) / READY_FRACTION;
-        // A full disk might not have the room again later.
-        if self.disk_full { 0 } else { free.saturating_sub(kept) }
+        free.saturating_sub(kept)
     }
 }
 
@@ -108,8 +83,7 @@ impl Log {
         let (due, appended, slots) = {
             let mut state = self.lock();
             state.check()?;
-            // Other programs may have freed space on the disk.
-            state.disk_full = false;
+            self.try_full_disk(&mut state)?;
             (self.is_checkpoint_due(&state), state.appended_bytes, state.slots)
         };
         let bound = u64::from(self.geometry.segment_size_bytes) / QUIET_FRACTION;
@@ -119,7 +93,9 @@ impl Log {
         } else {
             Slack::InUse
         };
+        self.drop_abandoned_copies();
         report.reclaimed_bytes += self.retire()?;
+        self.seal_if_refusing()?;
         let of_shards = if at_rest { Slack::AtRest } else { Slack::InUse };
         let is_index_busy = self.settle(Places::ALL, SETTLED_PAGES) | self.merge(of_shards)?;
         let of_shards = if is_index_busy { Slack::InUse } else { of_shards };
@@ -139,10 +115,25 @@ impl Log {
             self.prepare_segment()?;
         }
         quiet.appended_bytes += self.lock().appended_bytes - appended;
+        self.count_stranded();
         let next = self.victim(slack)?;
         report.more = next.is_some() || is_index_busy;
         report.urgent = next.is_some_and(|victim| victim.urgent);
         Ok(report)
+    }
+
+    /// Finds out whether other programs have freed space on a full disk. While space is short, only
+    /// a new segment proves it: compaction and the reported capacity depend on the answer.
+    fn try_full_disk(&self, state: &mut State) -> Result<(), StoreError> {
+        state.disk_full &= state.is_short() && state.slots < state.max_slots;
+        if state.disk_full {
+            match self.make_segment(state) {
+                Ok(segment) => state.free.push_front(segment),
+                Err(StoreError::NoSpace { .. } | StoreError::NotNow { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
     }
 
     /// Creates one segment ahead of need, so that fewer writers have to wait for one.
@@ -236,52 +227,7 @@ impl Log {
     }
 
     fn is_short(&self) -> bool {
-        self.lock().available() <= RESERVE_SEGMENTS + SHORT_SEGMENTS
-    }
-
-    /// The segment with the fewest live bytes, if it is worth compacting.
-    fn victim(&self, allowed: Slack) -> Result<Option<Victim>, StoreError> {
-        let short = self.is_short();
-        let state = self.lock();
-        let (durable, active) = (state.durable, state.active_sequence());
-        let percent = if short {
-            COMPACT_BELOW_PERCENT_WHEN_FULL
-        } else {
-            COMPACT_BELOW_PERCENT
-        };
-        let in_use = u64::from(state.slots).saturating_sub(state.free.len() as u64)
-            * u64::from(self.geometry.segment_size_bytes - DATA_START);
-        let mut slack = state.total_bytes(&self.geometry) / DEAD_SLACK_FRACTION;
-        drop(state);
-        let live = self.index.read().live_bytes();
-        if allowed == Slack::AtRest {
-            let segments = DEAD_SEGMENTS_AT_REST * u64::from(self.geometry.segment_size_bytes);
-            slack = slack.min(live.max(segments));
-        }
-        if !short && in_use.saturating_sub(live) <= slack {
-            return Ok(None);
-        }
-        let limit = u64::from(self.geometry.segment_size_bytes - DATA_START) * percent / 100;
-        let index = self.index.read();
-        let best = index
-            .segments
-            .iter()
-            .filter(|(sequence, segment)| {
-                **sequence != active && segment.staged == 0 && !segment.rotten && segment.live_bytes < limit
-            })
-            .filter_map(|(_, segment)| Some((segment, segment.sealed?)))
-            .min_by_key(|(segment, _)| segment.live_bytes)
-            .map(|(segment, sealed)| Victim {
-                file: Arc::clone(&segment.file),
-                sealed,
-                live_bytes: segment.live_bytes,
-                urgent: short,
-            });
-        drop(index);
-        if best.as_ref().is_some_and(|victim| victim.sealed.last > durable) {
-            self.sync()?;
-        }
-        Ok(best)
+        self.lock().is_short()
     }
 
     pub(super) fn mark_rotten(&self, sequence: Sequence) {

@@ -51,6 +51,7 @@ mod tests;
 mod trouble;
 mod types;
 mod unpin;
+mod victims;
 
 use std::io;
 use std::sync::Arc;
@@ -438,7 +439,7 @@ impl ChunkStore {
     }
 
     pub fn usage(&self) -> Usage {
-        let total_bytes = self.log.lock().total_bytes(&self.log.geometry);
+        let total_bytes = self.log.lock().usable_bytes(&self.log.geometry);
         let index = self.log.index.read();
         Usage {
             total_bytes,

@@ -50,6 +50,8 @@ pub struct StoreOptions {
     pub patience: Duration,
     /// After this long with hardly any writes, the store returns dead space to the disk.
     pub at_rest_after: Duration,
+    /// A staged copy that gets no part for this long is dropped, because its sender is gone.
+    pub copy_kept_for: Duration,
 }
 
 impl StoreOptions {
@@ -68,6 +70,7 @@ impl StoreOptions {
             headers_read_max: 1_024,
             patience: Duration::from_secs(5),
             at_rest_after: Duration::from_secs(10),
+            copy_kept_for: Duration::from_mins(10),
         }
     }
 }
@@ -120,7 +123,7 @@ impl std::fmt::Display for Rot {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
-    /// Space for all chunks.
+    /// Space for all chunks. Near the end it shrinks by the gaps that compaction cannot close.
     pub total_bytes: u64,
     /// Live data with its framing.
     pub used_bytes: u64,

@@ -16,7 +16,7 @@ mod room;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::io;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::storage::Origin;
@@ -77,6 +77,8 @@ struct Dirty {
 #[derive(Debug)]
 pub(super) struct StagedCopy {
     pub(super) chain: ChainId,
+    /// When the last part arrived.
+    pub(super) heard: Instant,
     /// By their pin, if any, and their first block.
     pub(super) extents: BTreeMap<(Option<SnapshotId>, u32), Extent>,
 }
@@ -113,6 +115,10 @@ pub(super) struct State {
     index_fault: Arc<OnceLock<Fault>>,
     /// The disk had no room for the last segment that was to be created.
     pub(super) disk_full: bool,
+    /// A record with data has not fitted into the active segment, and there was no other for it.
+    pub(super) is_refusing: bool,
+    /// Space that holds nothing live, and that neither a write nor compaction can use.
+    pub(super) stranded_bytes: u64,
     pub(super) since_checkpoint_bytes: u64,
     /// Last record that the checkpoint on disk is certain to include.
     pub(super) checkpointed: Lsn,
@@ -150,6 +156,7 @@ pub(super) struct Log {
     /// Each write that has found no room has a clone.
     pub(super) making_room: Arc<()>,
     pub(super) at_rest_after: Duration,
+    pub(super) copy_kept_for: Duration,
     pub(super) checkpoint_interval_bytes: u64,
     pub(super) headers_read_max: u32,
     pub(super) index_memory_bytes: u64,
@@ -213,6 +220,7 @@ impl Log {
             maintenance: Mutex::default(),
             making_room: Arc::default(),
             at_rest_after: options.at_rest_after,
+            copy_kept_for: options.copy_kept_for,
             checkpoint_interval_bytes: options.checkpoint_interval_bytes,
             headers_read_max: options.headers_read_max,
             changed_slots: Mutex::new(changed_slots),
@@ -287,7 +295,11 @@ impl Log {
         }
     }
 
-    fn wait_for(&self, state: &mut MutexGuard<'_, State>, ready: impl Fn(&State) -> bool) -> Result<(), StoreError> {
+    pub(super) fn wait_for(
+        &self,
+        state: &mut MutexGuard<'_, State>,
+        ready: impl Fn(&State) -> bool,
+    ) -> Result<(), StoreError> {
         loop {
             state.check()?;
             if ready(state) {
@@ -305,8 +317,13 @@ impl Log {
                 reason: format!("a record of {length} bytes does not fit a log segment"),
             });
         }
+        if draft.urgency == Urgency::Data && state.is_in_reserve() {
+            return Err(self.no_space(state));
+        }
         if state.offset as usize + length > self.geometry.segment_size_bytes as usize {
-            self.next_segment(state, draft.urgency)?;
+            let begun = self.next_segment(state, draft.urgency);
+            state.is_refusing |= matches!(begun, Err(StoreError::NoSpace { .. }));
+            begun?;
         }
         self.clear_ahead(state, length as u32)?;
         let lsn = state.next;
@@ -323,6 +340,11 @@ impl Log {
             Kind::Drop => None,
             Kind::Write | Kind::Punch | Kind::Remove | Kind::State => Some(draft.version),
         };
+        if draft.kind == Kind::State
+            && let Some(active) = self.index.write().segments.get_mut(&state.active.sequence)
+        {
+            active.state_bytes += length as u64;
+        }
         let entry = state.pending_chunks.entry(draft.chunk).or_default();
         *entry = (entry.0 + 1, after);
         state.pending.push_back(Pending { done: None });
@@ -527,6 +549,8 @@ impl State {
             fault: None,
             index_fault,
             disk_full: start.disk_full,
+            is_refusing: false,
+            stranded_bytes: 0,
             format,
             since_checkpoint_bytes: start.replayed_bytes,
             checkpoint_bytes: start.checkpoint_bytes,
@@ -559,9 +583,24 @@ impl State {
         self.free.len() as u32 + unmade
     }
 
+    /// Whether the active segment is one of the reserve. Data must stay out of it: otherwise two
+    /// removals could let data take the whole reserve, and nothing could be compacted again.
+    pub(super) fn is_in_reserve(&self) -> bool {
+        self.available() + (self.retiring.len() as u32) < RESERVE_SEGMENTS
+    }
+
     pub(super) fn total_bytes(&self, geometry: &Geometry) -> u64 {
         let slots = if self.disk_full { self.slots } else { self.max_slots };
         u64::from(slots.saturating_sub(RESERVE_SEGMENTS)) * u64::from(geometry.segment_size_bytes - DATA_START)
+    }
+
+    pub(super) fn usable_bytes(&self, geometry: &Geometry) -> u64 {
+        self.total_bytes(geometry).saturating_sub(self.stranded_bytes)
+    }
+
+    /// End of the records in the active segment.
+    pub(super) const fn offset(&self) -> u32 {
+        self.offset
     }
 
     /// Segment at which a replay must start to meet every record that is not published yet.

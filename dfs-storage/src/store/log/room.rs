@@ -47,14 +47,14 @@ impl Log {
         }
     }
 
-    fn no_space(&self, state: &State) -> StoreError {
+    pub(super) fn no_space(&self, state: &State) -> StoreError {
         StoreError::NoSpace {
             used_bytes: self.index.read().live_bytes(),
-            total_bytes: state.total_bytes(&self.geometry),
+            total_bytes: state.usable_bytes(&self.geometry),
         }
     }
 
-    pub(super) fn next_segment(&self, state: &mut State, urgency: Urgency) -> Result<(), StoreError> {
+    pub(in crate::store) fn next_segment(&self, state: &mut State, urgency: Urgency) -> Result<(), StoreError> {
         let keep = if urgency == Urgency::Data { RESERVE_SEGMENTS } else { 0 };
         if state.available() <= keep {
             return Err(self.no_space(state));
@@ -125,6 +125,7 @@ impl Log {
         state.active = file;
         state.offset = DATA_START;
         state.cleared = DATA_START;
+        state.is_refusing = false;
         Ok(())
     }
 

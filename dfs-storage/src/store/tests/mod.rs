@@ -7,6 +7,7 @@ mod full_disk;
 mod golden;
 mod made_up;
 mod oracle;
+mod room;
 mod rot;
 mod segments;
 mod shards;
