@@ -23,7 +23,6 @@ use dfs_common::wire::keys::{
 use dfs_common::wire::meta::UpdateId;
 use dfs_common::{InodeId, KekVersion, Result, VolumeId, codec};
 use dfs_crypto::{KeyBinding, Keyring, MasterKey};
-use futures_util::future::try_join_all;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
@@ -40,6 +39,11 @@ const MOUNTS_POLL: Duration = Duration::from_millis(200);
 
 /// Volumes that take their steps together.
 const TOGETHER: usize = 256;
+
+/// Keys in one command. Commands go one at a time, because a client's change waits for all that
+/// are ahead of it in the log.
+const KEYS_AT_ONCE: usize = 64;
+const _: () = assert!(KEYS_AT_ONCE <= FILE_KEYS_MAX);
 
 /// What is scanned waits for no further volume after this long.
 const SCANNING_MAX: Duration = Duration::from_secs(10);
@@ -176,7 +180,7 @@ impl KeyService {
         let mut position = Some(InodeId(0)..InodeId(u64::MAX));
         self.progress.lock().entry(volume).or_default().skipped = 0;
         while let Some(inodes) = position {
-            let began = Instant::now();
+            let mut began = Instant::now();
             let versions = fates.keys().copied().collect();
             let scan = self.metadata.ask(KeyServerRequest::Scan {
                 volume,
@@ -186,23 +190,35 @@ impl KeyService {
             let KeyServerAnswer::Files { files, next } = scan.await? else {
                 return Err(KeyError::Unexpected.into());
             };
-            let replacement = |file| self.replacement(volume, file, fates, ring);
-            let found = files.len() as u64;
-            let replacements: Vec<_> = files.into_iter().filter_map(replacement).collect();
-            let count = replacements.len() as u64;
-            self.progress.lock().entry(volume).or_default().skipped += found - count;
-            let mut commands = Vec::new();
-            for some in replacements.chunks(FILE_KEYS_MAX) {
-                commands.push(self.metadata.ask(KeyServerRequest::Replace(some.to_vec())));
-            }
-            try_join_all(commands).await?;
-            self.progress.lock().entry(volume).or_default().files += count;
+            let mut files = files.into_iter();
             position = next;
-            // The rest leaves the servers to their clients, and grows when they are busy.
-            if position.is_some() {
-                sleep((began.elapsed() / 2).min(RETRY)).await;
+            loop {
+                let some: Vec<_> = files.by_ref().take(KEYS_AT_ONCE).collect();
+                self.replace_some(volume, some, fates, ring).await?;
+                let is_page_done = files.as_slice().is_empty();
+                // The rest leaves the servers to their clients, and grows when they are busy.
+                if !is_page_done || position.is_some() {
+                    sleep((began.elapsed() / 2).min(RETRY)).await;
+                }
+                if is_page_done {
+                    break;
+                }
+                began = Instant::now();
             }
         }
+        Ok(())
+    }
+
+    async fn replace_some(&self, volume: VolumeId, files: Vec<KeyOfFile>, fates: &Fates, ring: &Keyring) -> Result<()> {
+        let found = files.len() as u64;
+        let replacement = |file| self.replacement(volume, file, fates, ring);
+        let replacements: Vec<_> = files.into_iter().filter_map(replacement).collect();
+        let count = replacements.len() as u64;
+        self.progress.lock().entry(volume).or_default().skipped += found - count;
+        if count > 0 {
+            self.metadata.ask(KeyServerRequest::Replace(replacements)).await?;
+        }
+        self.progress.lock().entry(volume).or_default().files += count;
         Ok(())
     }
 
