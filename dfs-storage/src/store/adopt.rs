@@ -40,8 +40,18 @@ impl ChunkStore {
         theirs: &ChunkState,
         patches: &[Patch],
     ) -> Result<bool, StoreError> {
+        self.check_chain(chain, theirs.chunk)?;
+        self.log.with_room(|| self.adopt_now(chain, before, theirs, patches))
+    }
+
+    fn adopt_now(
+        &self,
+        chain: ChainId,
+        before: ChunkVersion,
+        theirs: &ChunkState,
+        patches: &[Patch],
+    ) -> Result<bool, StoreError> {
         let chunk = theirs.chunk;
-        self.check_chain(chain, chunk)?;
         let _staging = self.log.staging.read();
         let mut copies = Vec::new();
         for patch in patches {

@@ -24,6 +24,7 @@ use super::patch::Patch;
 use super::places::{Place, Places};
 use super::rows::{Row, StoredEntry};
 use super::shards::{Entries, MarkedChunks, Marks, Shards, Tally};
+use super::victims::Overhead;
 
 /// A segment in use.
 pub(super) struct SegmentFile {
@@ -35,9 +36,7 @@ pub(super) struct SegmentFile {
 pub(super) struct Segment {
     pub(super) file: Arc<SegmentFile>,
     pub(super) live_bytes: u64,
-    /// Records that say where a whole chunk is, as far as they were appended since the start.
-    /// Compaction would write them again.
-    pub(super) state_bytes: u64,
+    pub(super) overhead: Overhead,
     /// `Some` once nothing more is appended to it.
     pub(super) sealed: Option<SegmentEnd>,
     /// Extents of staged copies in this segment.
@@ -51,7 +50,7 @@ impl Segment {
         Self {
             file,
             live_bytes: 0,
-            state_bytes: 0,
+            overhead: Overhead::NONE,
             sealed: None,
             staged: 0,
             rotten: false,

@@ -129,8 +129,10 @@ impl Log {
                 )));
             }
             let blocks = rest.split_to(length);
-            let _staging = self.staging.read();
-            let extent = self.append_data(chain, chunk, run, &blocks, Urgency::Data)?;
+            let (_staging, extent) = self.with_room(|| {
+                let staging = self.staging.read();
+                Ok((staging, self.append_data(chain, chunk, run, &blocks, Urgency::Data)?))
+            })?;
             let mut state = self.lock();
             let staged = state.staged.get_mut(&chunk).ok_or_else(|| not_begun(chunk))?;
             let before = staged.extents.range((pin, 0)..(pin, extent.end())).next_back();

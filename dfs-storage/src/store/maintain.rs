@@ -262,6 +262,9 @@ impl Log {
             self.mark_rotten(sequence);
             return Ok(false);
         };
+        if !self.pays_off(&victim, &chunks) {
+            return Ok(false);
+        }
         for (chunk, chain) in chunks {
             let start = Instant::now();
             match self.move_chunk(&victim, chain, chunk) {

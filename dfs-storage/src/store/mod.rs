@@ -85,9 +85,6 @@ pub use types::{
 /// The fewest segments with which a store works.
 const MIN_SLOTS: u32 = RESERVE_SEGMENTS + 2;
 
-/// Steps of compaction that a write may wait for when the store is full of dead bytes.
-const COMPACT_STEPS_WHEN_FULL: usize = 8;
-
 /// The chunks of one storage node. Cheap to clone. Every call may block briefly and may come from
 /// any thread.
 #[derive(Clone)]
@@ -272,7 +269,7 @@ impl ChunkStore {
                 draft.last_length_bytes = last_length_bytes;
                 draft.urgency = Urgency::Data;
                 let sums = checksums(chunk, version, first, blocks, payload);
-                self.with_room(|| {
+                self.log.with_room(|| {
                     self.log.append(&draft, &sums, payload, |file, offset| {
                         IndexChange::Mutate(BlockChange::Write(Extent {
                             sequence: file.sequence,
@@ -306,30 +303,6 @@ impl ChunkStore {
     /// Whether a write waits for compaction.
     pub(crate) fn is_making_room(&self) -> bool {
         Arc::strong_count(&self.log.making_room) > 1
-    }
-
-    /// Runs `append`. If there is no room, compacts some segments and tries again.
-    fn with_room(&self, append: impl Fn() -> Result<(), StoreError>) -> Result<(), StoreError> {
-        let (mut steps, mut admitted) = (0, None);
-        while steps < COMPACT_STEPS_WHEN_FULL {
-            match append() {
-                Err(StoreError::NoSpace { .. }) => {}
-                done => return done,
-            }
-            let _making_room = Arc::clone(&self.log.making_room);
-            // If other writers have taken the room that a step has made, the store is not full.
-            let now = self.log.lock().admitted;
-            steps = if admitted.replace(now).is_some_and(|before| before < now) {
-                1
-            } else {
-                steps + 1
-            };
-            let step = self.log.maintain(&|_| Some(Duration::ZERO))?;
-            if !(step.more || step.checkpointed || step.reclaimed_bytes > 0) && self.log.lock().admitted == now {
-                break;
-            }
-        }
-        append()
     }
 
     /// Makes everything durable that was applied before the call. Concurrent callers share one

@@ -81,7 +81,7 @@ impl ChunkStore {
             };
             // These records can be large. The reserve is used only when compaction has nothing more
             // to give.
-            match self.with_room(|| append(Urgency::Data)) {
+            match self.log.with_room(|| append(Urgency::Data)) {
                 Err(StoreError::NoSpace { .. }) => append(Urgency::Essential)?,
                 done => done?,
             }

@@ -2,19 +2,22 @@
 //!
 //! Both follow one rule, so a store that refuses data either makes room or reports that it is full.
 
+use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use dfs_common::units::reserve_bytes;
+use dfs_common::{ChainId, ChunkId};
 
 use super::error::StoreError;
-use super::format::DATA_START;
-use super::index::{Segment, SegmentEnd, SegmentFile};
+use super::format::{DATA_START, RECORD_ALIGN_BYTES, record_length_bytes};
+use super::index::{Index, Segment, SegmentEnd, SegmentFile};
 use super::log::{Log, State};
 use super::quiet::Slack;
 use super::segments::RESERVE_SEGMENTS;
 use super::types::Urgency;
 
-/// A segment is compacted when less than this part of it is live.
+/// A segment is compacted when its copy takes less than this part of a segment.
 const COMPACT_BELOW_PERCENT: u64 = 50;
 
 /// While space is short, a segment is also compacted if that frees more than this part of it.
@@ -35,6 +38,33 @@ const SHORT_SEGMENTS: u32 = 1;
 /// reserves. A node is full at two, so it still has those when it says so.
 const COUNTED_BELOW_RESERVES: u64 = 4;
 
+/// The most chunks that are looked up to estimate an [`Overhead`]. Each may cost a read.
+const SAMPLE_MAX: usize = 256;
+
+/// What the copy of a segment takes besides its live bytes. With small chunks, that can make the
+/// copy larger than the segment. It is unknown until the segment is a victim.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Overhead {
+    /// `State` records and padding, in thousandths of the live bytes.
+    permille: u64,
+    /// `Drop` records, which only the oldest segment does not pass on.
+    drop_bytes: u64,
+}
+
+impl Overhead {
+    pub(super) const NONE: Self = Self {
+        permille: 0,
+        drop_bytes: 0,
+    };
+}
+
+/// What compaction would write for a segment.
+fn copy_bytes(index: &Index, segment: &Segment) -> u64 {
+    let Overhead { permille, drop_bytes } = segment.overhead;
+    let is_oldest = index.segments.keys().next() == Some(&segment.file.sequence);
+    segment.live_bytes + segment.live_bytes * permille / 1_000 + if is_oldest { 0 } else { drop_bytes }
+}
+
 pub(super) struct Victim {
     pub(super) file: Arc<SegmentFile>,
     pub(super) sealed: SegmentEnd,
@@ -51,16 +81,16 @@ impl State {
 
 impl Log {
     /// Whether to compact a segment whose records end at `end`.
-    fn is_worth_compacting(&self, segment: &Segment, end: u32, is_short: bool) -> bool {
-        let size = self.largest_record_bytes() as u64;
-        // The gap behind the last record is no gain: the copies would leave one too.
-        let dead = u64::from(end - DATA_START).saturating_sub(segment.live_bytes + segment.state_bytes);
-        let gains = segment.live_bytes < size * COMPACT_BELOW_PERCENT / 100
-            || (is_short && dead > size * GAIN_WHEN_SHORT_PERCENT / 100);
+    fn is_worth_compacting(&self, index: &Index, segment: &Segment, end: u32, is_short: bool) -> bool {
+        let (size, copy) = (self.largest_record_bytes() as u64, copy_bytes(index, segment));
+        // The gap behind the last record is no gain: the copy would leave one too.
+        let gain = u64::from(end - DATA_START).saturating_sub(copy);
+        let gains =
+            copy < size * COMPACT_BELOW_PERCENT / 100 || (is_short && gain > size * GAIN_WHEN_SHORT_PERCENT / 100);
         gains && segment.staged == 0 && !segment.rotten
     }
 
-    /// The segment with the fewest live bytes among those that are worth compacting.
+    /// The segment with the smallest copy among those that are worth compacting.
     pub(super) fn victim(&self, allowed: Slack) -> Result<Option<Victim>, StoreError> {
         let state = self.lock();
         let (durable, is_short) = (state.durable, state.is_short());
@@ -79,8 +109,8 @@ impl Log {
         }
         let sealed = index.segments.values().filter_map(|it| Some((it, it.sealed?)));
         let best = sealed
-            .filter(|(segment, sealed)| self.is_worth_compacting(segment, sealed.end, is_short))
-            .min_by_key(|(segment, _)| segment.live_bytes)
+            .filter(|(segment, sealed)| self.is_worth_compacting(&index, segment, sealed.end, is_short))
+            .min_by_key(|(segment, _)| copy_bytes(&index, segment))
             .map(|(segment, sealed)| Victim {
                 file: Arc::clone(&segment.file),
                 sealed,
@@ -100,12 +130,44 @@ impl Log {
         Ok(best)
     }
 
+    /// Estimates the overhead of a victim with these chunks. Returns whether it is still worth
+    /// compacting.
+    pub(super) fn pays_off(&self, victim: &Victim, chunks: &BTreeMap<ChunkId, ChainId>) -> bool {
+        let (sequence, step) = (victim.file.sequence, chunks.len().div_ceil(SAMPLE_MAX).max(1));
+        let (mut added, mut drops) = (0, 0);
+        for &chunk in chunks.keys().step_by(step) {
+            let Some(mut entry) = self.index_for(chunk).get(chunk).map(Cow::into_owned) else {
+                drops += record_length_bytes(0, 0);
+                continue;
+            };
+            let here = entry.all_extents().filter(|it| it.sequence == sequence);
+            let sizes: Vec<_> = here.map(|it| it.cost_bytes() as usize).collect();
+            if entry.base <= sequence || !sizes.is_empty() {
+                let counted = if entry.base == sequence { entry.base_bytes } else { 0 };
+                added += record_length_bytes(entry.seal_state().len(), 0).saturating_sub(counted as usize);
+                added += sizes
+                    .iter()
+                    .map(|it| it.next_multiple_of(RECORD_ALIGN_BYTES) - it)
+                    .sum::<usize>();
+            }
+        }
+        let mut index = self.index.write();
+        if let Some(segment) = index.segments.get_mut(&sequence) {
+            segment.overhead = Overhead {
+                permille: ((added * step) as u64 * 1_000).div_ceil(segment.live_bytes.max(1)),
+                drop_bytes: (drops * step) as u64,
+            };
+        }
+        let segment = index.segments.get(&sequence);
+        segment.is_some_and(|it| self.is_worth_compacting(&index, it, victim.sealed.end, victim.urgent))
+    }
+
     /// Whether the active segment takes no more data, and compaction could make room in its place.
     /// Its live blocks may need both segments of the reserve.
-    fn wants_sealing(&self, state: &State, active: &Segment) -> bool {
+    fn wants_sealing(&self, state: &State, index: &Index, active: &Segment) -> bool {
         state.is_refusing
             && state.available() >= RESERVE_SEGMENTS
-            && self.is_worth_compacting(active, state.offset(), true)
+            && self.is_worth_compacting(index, active, state.offset(), true)
     }
 
     /// Seals the active segment if it is worth compacting and no write can do so.
@@ -113,7 +175,7 @@ impl Log {
         let mut state = self.lock();
         let index = self.index.read();
         let active = index.segments.get(&state.active_sequence());
-        let is_wanted = state.is_short() && active.is_some_and(|it| self.wants_sealing(&state, it));
+        let is_wanted = state.is_short() && active.is_some_and(|it| self.wants_sealing(&state, &index, it));
         drop(index);
         if !is_wanted {
             return Ok(());
@@ -136,13 +198,16 @@ impl Log {
         let active = index.segments.get(&state.active_sequence());
         let mut stranded = active
             .filter(|it| {
-                state.is_in_reserve() || (state.is_short() && state.is_refusing && !self.wants_sealing(&state, it))
+                state.is_refusing && state.available() == RESERVE_SEGMENTS && !self.wants_sealing(&state, &index, it)
             })
             .map_or(0, unused);
         // Writers need this lock, and a large disk has many segments.
         drop(state);
         if is_counted {
-            let stays = |it: &&Segment| it.sealed.is_some_and(|at| !self.is_worth_compacting(it, at.end, true));
+            let stays = |it: &&Segment| {
+                it.sealed
+                    .is_some_and(|at| !self.is_worth_compacting(&index, it, at.end, true))
+            };
             stranded += index.segments.values().filter(stays).map(unused).sum::<u64>();
         }
         drop(index);

@@ -340,11 +340,6 @@ impl Log {
             Kind::Drop => None,
             Kind::Write | Kind::Punch | Kind::Remove | Kind::State => Some(draft.version),
         };
-        if draft.kind == Kind::State
-            && let Some(active) = self.index.write().segments.get_mut(&state.active.sequence)
-        {
-            active.state_bytes += length as u64;
-        }
         let entry = state.pending_chunks.entry(draft.chunk).or_default();
         *entry = (entry.0 + 1, after);
         state.pending.push_back(Pending { done: None });

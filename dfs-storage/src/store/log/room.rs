@@ -1,6 +1,7 @@
 //! Makes room for the log's next records: creates segments, begins them, and clears them ahead.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use dfs_common::{DiskCall, Meaning, Scarce};
 use dfs_disk::meaning;
@@ -18,7 +19,35 @@ const CLEARED_FRACTION: u32 = 4;
 
 const PAGE_BYTES: u32 = 4 << 10;
 
+/// Steps of compaction that a write may wait for when the store is full of dead bytes.
+const COMPACT_STEPS_WHEN_FULL: usize = 8;
+
 impl Log {
+    /// Runs `append`. If there is no room, compacts some segments and tries again. The caller
+    /// must not hold `staging`.
+    pub(in crate::store) fn with_room<T>(&self, append: impl Fn() -> Result<T, StoreError>) -> Result<T, StoreError> {
+        let (mut steps, mut admitted) = (0, None);
+        while steps < COMPACT_STEPS_WHEN_FULL {
+            match append() {
+                Err(StoreError::NoSpace { .. }) => {}
+                done => return done,
+            }
+            let _making_room = Arc::clone(&self.making_room);
+            // If other writers have taken the room that a step has made, the store is not full.
+            let now = self.lock().admitted;
+            steps = if admitted.replace(now).is_some_and(|before| before < now) {
+                1
+            } else {
+                steps + 1
+            };
+            let step = self.maintain(&|_| Some(Duration::ZERO))?;
+            if !(step.more || step.checkpointed || step.reclaimed_bytes > 0) && self.lock().admitted == now {
+                break;
+            }
+        }
+        append()
+    }
+
     /// Writes zeros ahead of small records, so that they land in pages that are in memory and in
     /// blocks that have been written. Otherwise the kernel reads each page of a reused segment
     /// first, and in a new one every sync also has to record an extent. A large record covers its

@@ -97,30 +97,65 @@ fn a_copy_whose_sender_is_gone_is_dropped_in_the_end() {
 }
 
 #[test]
-fn a_store_of_small_chunks_comes_to_rest_when_it_is_full() {
-    for (_disk, store) in small_stores(8) {
-        let write = |n: u64| {
-            let (id, run) = (
-                ChunkId::new(DataId::numbered(n + 1), ChunkIndex(0)),
-                run(0, 1, 1500, version(n + 1)),
-            );
-            let mutation = Mutation::Write {
-                first: run.first,
-                blocks: 1,
-                last_length_bytes: 1500,
-                conditions: Vec::new(),
+fn a_full_store_of_small_chunks_comes_to_rest_and_wins_back_what_is_removed() {
+    let id = |n: u64| ChunkId::new(DataId::numbered(n + 1), ChunkIndex(0));
+    // Each round drops every `nth` chunk that is left.
+    for (length, nth) in [(1500, 3), (1500, 7), (500, 3), (500, 7)] {
+        for (_disk, store) in small_stores(8) {
+            let write = |n: u64| {
+                let run = run(0, 1, length, version(n + 1));
+                let mutation = Mutation::Write {
+                    first: run.first,
+                    blocks: 1,
+                    last_length_bytes: length,
+                    conditions: Vec::new(),
+                };
+                store.apply(
+                    chain(0),
+                    id(n),
+                    run.version,
+                    origin(n),
+                    &mutation,
+                    &payload(id(n), &run),
+                )
             };
-            store.apply(chain(0), id, run.version, origin(n), &mutation, &payload(id, &run))
-        };
-        let mut n = 0;
-        for _ in 0..3 {
-            while !is_refused(write(n)) {
-                n += 1;
+            let (mut kept, mut n) = (Vec::new(), 0);
+            for _ in 0..3 {
+                for _ in 0..3 {
+                    while !is_refused(write(n)) {
+                        kept.push(n);
+                        n += 1;
+                    }
+                    settle(&store);
+                }
+                assert!(says_full(&store), "{length}, {nth}: {:?}", store.usage());
+                assert_eq!(store.usage().chunks, kept.len() as u64);
+                for at in (0..kept.len()).step_by(nth).rev() {
+                    store.drop_chunk(chain(0), id(kept.remove(at))).unwrap();
+                    settle(&store);
+                }
             }
-            settle(&store);
+            for n in kept {
+                store.drop_chunk(chain(0), id(n)).unwrap();
+                settle(&store);
+            }
+            assert!(!says_full(&store), "{length}, {nth}: {:?}", store.usage());
         }
-        assert!(says_full(&store) && n > 150, "{n}: {:?}", store.usage());
-        assert_eq!(store.usage().chunks, n);
+    }
+}
+
+#[test]
+fn a_copy_makes_its_own_room() {
+    for (_disk, store) in small_stores(6) {
+        let mut model = Model::new();
+        for n in 0..100 {
+            let op = Op::Install {
+                chunk: n as u8 % 3,
+                runs: vec![(0, 2); 3],
+            };
+            step(&store, &mut model, &op, n).unwrap();
+        }
+        assert_eq!(contents(&store), model);
     }
 }
 
@@ -185,7 +220,6 @@ fn data_stays_out_of_a_segment_that_removals_have_taken_from_the_reserve() {
                 blocks: 1,
                 last: 4096,
             };
-            store.install_begin(chain(1), chunk(1)).unwrap();
             while !is_refused(step(&store, &mut model, &op(n), n)) {
                 n += 1;
             }
@@ -194,8 +228,17 @@ fn data_stays_out_of_a_segment_that_removals_have_taken_from_the_reserve() {
                 step(&store, &mut model, &Op::Remove { chunk: 2 }, n).unwrap();
                 n += 1;
             }
-            assert!(is_refused(stage(&store, 1, 0)));
+            let data = run(0, 1, 4096, version(1));
+            let appended = store
+                .log
+                .append_data(chain(1), chunk(1), &data, &payload(chunk(1), &data), Urgency::Data);
+            assert!(is_refused(appended.map(drop)));
             settle(&store);
+            let usage = store.usage();
+            assert!(
+                usage.used_bytes < usage.total_bytes + u64::from(SEGMENT) / 4,
+                "{usage:?}"
+            );
         }
         step(&store, &mut model, &Op::Remove { chunk: 0 }, n).unwrap();
         settle(&store);
