@@ -93,7 +93,7 @@ heal() {
         *'dfs machine start'*'dfs machine replace m'*) start "$n" ;;
         'start metadata servers'*) for n in "${MEMBERS[@]}"; do [ "$n" = "$LOST" ] || start "$n"; done ;;
         'remove files'*) remove_fillers ;;
-        'repair that link'*) slow "$VICTIM" 0 ;;
+        'repair that link'*) if is_on "$VICTIM"; then slow "$VICTIM" 0; fi ;;
         esac
         sleep .3
     done
