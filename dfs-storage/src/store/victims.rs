@@ -65,12 +65,22 @@ fn copy_bytes(index: &Index, segment: &Segment) -> u64 {
     segment.live_bytes + segment.live_bytes * permille / 1_000 + if is_oldest { 0 } else { drop_bytes }
 }
 
+/// The oldest segment, if `Drop` records take more than `slack_bytes`. They can go only after all
+/// older segments, so data that never changes has to move now and then.
+fn in_the_way(index: &Index, slack_bytes: u64) -> Option<(&Segment, SegmentEnd)> {
+    let drop_bytes: u64 = index.segments.values().map(|it| it.overhead.drop_bytes).sum();
+    let oldest = index.segments.values().next()?;
+    (drop_bytes > slack_bytes && oldest.staged == 0 && !oldest.rotten).then_some((oldest, oldest.sealed?))
+}
+
 pub(super) struct Victim {
     pub(super) file: Arc<SegmentFile>,
     pub(super) sealed: SegmentEnd,
     pub(super) live_bytes: u64,
     /// Space is short: writers may wait for this.
     pub(super) urgent: bool,
+    /// See [`in_the_way`].
+    is_in_the_way: bool,
 }
 
 impl State {
@@ -111,11 +121,13 @@ impl Log {
         let best = sealed
             .filter(|(segment, sealed)| self.is_worth_compacting(&index, segment, sealed.end, is_short))
             .min_by_key(|(segment, _)| copy_bytes(&index, segment))
+            .or_else(|| in_the_way(&index, slack).filter(|_| !is_short))
             .map(|(segment, sealed)| Victim {
                 file: Arc::clone(&segment.file),
                 sealed,
                 live_bytes: segment.live_bytes,
                 urgent: is_short,
+                is_in_the_way: !self.is_worth_compacting(&index, segment, sealed.end, is_short),
             });
         drop(index);
         if let Some(last) = best
@@ -133,6 +145,9 @@ impl Log {
     /// Estimates the overhead of a victim with these chunks. Returns whether it is still worth
     /// compacting.
     pub(super) fn pays_off(&self, victim: &Victim, chunks: &BTreeMap<ChunkId, ChainId>) -> bool {
+        if victim.is_in_the_way {
+            return true;
+        }
         let (sequence, step) = (victim.file.sequence, chunks.len().div_ceil(SAMPLE_MAX).max(1));
         let (mut added, mut drops) = (0, 0);
         for &chunk in chunks.keys().step_by(step) {

@@ -272,3 +272,37 @@ fn a_record_on_its_way_is_not_taken_for_damage() {
         assert_eq!(step.compacted, Some(sealed.0));
     });
 }
+
+#[test]
+fn chunks_that_come_and_go_behind_cold_data_leave_nothing_for_good() {
+    let disk = SimDisk::new();
+    let (store, _) = open(&disk, 24);
+    let mut model = Model::new();
+    for n in 0..60 {
+        let cold = Op::Write {
+            chunk: 0,
+            first: n as u32,
+            blocks: 1,
+            last: 4096,
+        };
+        step(&store, &mut model, &cold, n).unwrap();
+    }
+    // Their `Drop` records alone are more than the store holds.
+    for n in 1_000..11_000 {
+        let id = ChunkId::new(DataId::numbered(n), ChunkIndex(0));
+        let removed = store.apply(chain(0), id, version(n), origin(n), &Mutation::Remove, &Bytes::new());
+        removed.and_then(|()| store.drop_chunk(chain(0), id)).unwrap();
+        if n % 100 == 0 {
+            settle(&store);
+        }
+    }
+    assert!(store.file_bytes() <= 16 * u64::from(SEGMENT), "{}", store.file_bytes());
+    store.sync().unwrap();
+    drop(store);
+    // Without its checkpoint, a start would find a chunk whose `Drop` record has gone too early.
+    dfs_disk::Disk::remove(&disk, crate::store::checkpoint::CHECKPOINT_FILE).unwrap();
+    let (store, report) = open(&disk, 24);
+    assert!(!report.from_checkpoint && report.rot.is_empty(), "{report:?}");
+    assert_eq!(store.list(chain(0), None, 100).len(), 1);
+    assert_eq!(contents(&store), model);
+}
