@@ -24,13 +24,29 @@ use super::patch::Patch;
 use super::places::{Place, Places};
 use super::rows::{Row, StoredEntry};
 use super::shards::{Entries, MarkedChunks, Marks, Shards, Tally};
-use super::victims::Overhead;
 
 /// A segment in use.
 pub(super) struct SegmentFile {
     pub(super) slot: u32,
     pub(super) sequence: Sequence,
     pub(super) file: Arc<dyn DiskFile>,
+}
+
+/// What the copy of a segment takes besides its live bytes. With small chunks, that can make the
+/// copy larger than the segment. It is unknown until the segment is a victim.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Overhead {
+    /// `State` records and padding, in thousandths of the live bytes.
+    pub(super) permille: u64,
+    /// `Drop` records, which only the oldest segment does not pass on.
+    pub(super) drop_bytes: u64,
+}
+
+impl Overhead {
+    const NONE: Self = Self {
+        permille: 0,
+        drop_bytes: 0,
+    };
 }
 
 pub(super) struct Segment {

@@ -11,7 +11,7 @@ use dfs_common::{ChainId, ChunkId};
 
 use super::error::StoreError;
 use super::format::{DATA_START, RECORD_ALIGN_BYTES, record_length_bytes};
-use super::index::{Index, Segment, SegmentEnd, SegmentFile};
+use super::index::{Index, Overhead, Segment, SegmentEnd, SegmentFile};
 use super::log::{Log, State};
 use super::quiet::Slack;
 use super::segments::RESERVE_SEGMENTS;
@@ -40,23 +40,6 @@ const COUNTED_BELOW_RESERVES: u64 = 4;
 
 /// The most chunks that are looked up to estimate an [`Overhead`]. Each may cost a read.
 const SAMPLE_MAX: usize = 256;
-
-/// What the copy of a segment takes besides its live bytes. With small chunks, that can make the
-/// copy larger than the segment. It is unknown until the segment is a victim.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Overhead {
-    /// `State` records and padding, in thousandths of the live bytes.
-    permille: u64,
-    /// `Drop` records, which only the oldest segment does not pass on.
-    drop_bytes: u64,
-}
-
-impl Overhead {
-    pub(super) const NONE: Self = Self {
-        permille: 0,
-        drop_bytes: 0,
-    };
-}
 
 /// What compaction would write for a segment.
 fn copy_bytes(index: &Index, segment: &Segment) -> u64 {
