@@ -2,8 +2,8 @@
 //! chunk by the copy.
 //!
 //! The parts are `Data` records, to which nothing refers until the final `State` record. After a
-//! crash before that, the old chunk is as it was and the parts are dead. A segment with staged parts
-//! cannot be compacted, so a copy that has failed or stopped must not stay.
+//! crash before that, the old chunk is as it was and the parts are dead. A segment with staged
+//! parts cannot be compacted, so a copy that has failed or stopped must not stay.
 
 use std::collections::BTreeMap;
 use std::time::Instant;

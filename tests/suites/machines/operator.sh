@@ -122,7 +122,8 @@ step() {
     kill)
         local files=("$T/$VICTIM"/servers/*/node.toml)
         local file=${files[RANDOM % ${#files[@]}]}
-        on "$VICTIM" kill -9 "$(cat "${file%/*}.pid")"
+        # A command that was killed may have left no pid file.
+        on "$VICTIM" "kill -9 \$(grep -lsxz '/var/lib/dfs/$(basename "${file%/*}")/node[.]toml' /proc/[0-9]*/cmdline | cut -d/ -f3)"
         judge degraded ;;
     power) off "$VICTIM"; judge degraded ;;
     lose) off "$VICTIM"; LOST=$VICTIM; judge degraded ;;

@@ -41,7 +41,7 @@ fn says_full(store: &ChunkStore) -> bool {
     is_full(usage.total_bytes, usage.used_bytes)
 }
 
-/// Stores of `segments` with this capacity, and with a larger one on a disk that others have filled.
+/// Two stores with room for `segments`: by its capacity, and on a disk that others have filled.
 fn small_stores(segments: u64) -> [(SimDisk, ChunkStore); 2] {
     [segments, 100].map(|capacity| {
         let disk = SimDisk::new();
