@@ -1,9 +1,10 @@
 //! etcd with one member and frequent snapshots and compactions.
 
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
 use std::net::{TcpListener, TcpStream};
 use std::process::{Command, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -15,6 +16,9 @@ use crate::process::run;
 
 /// Time for an answer: several times a mount's deadline.
 const ANSWERED_WITHIN: Duration = Duration::from_mins(2);
+
+/// A session's minute, and the time that the cluster needs to come back.
+const LOCKS_FREE_WITHIN: Duration = Duration::from_secs(90);
 
 #[derive(Debug)]
 pub struct Etcd {
@@ -34,6 +38,33 @@ impl Etcd {
             peer_port: free_port()?,
             server: None,
         })
+    }
+
+    /// Returns whether the server answers, and what it has logged.
+    fn start_once(&mut self) -> Result<(Result<(), String>, String), String> {
+        let log = super::run::log_file(&self.place, "etcd")?;
+        let mut tail = File::open(self.place.local.join("etcd.log")).map_err(|e| e.to_string())?;
+        tail.seek(SeekFrom::End(0)).map_err(|e| e.to_string())?;
+        let client = format!("http://127.0.0.1:{}", self.client_port);
+        let peer = format!("http://127.0.0.1:{}", self.peer_port);
+        let mut command = Command::new("etcd");
+        command
+            .arg("--data-dir")
+            .arg(self.place.data.join("data"))
+            .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
+            .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
+            .args(["--initial-cluster", &format!("default={peer}")])
+            .args(["--snapshot-count", "100", "--logger", "zap"])
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(log);
+        let mut server = Process::start(&mut command)?;
+        let answered = until_it_answers(
+            || self.control(&["endpoint", "health"]).map(drop),
+            || server.has_ended(),
+        );
+        self.server = Some(server);
+        Ok((answered, io::read_to_string(tail).unwrap_or_default()))
     }
 
     fn control(&self, arguments: &[&str]) -> Result<String, String> {
@@ -152,27 +183,15 @@ impl Engine for Etcd {
         if self.server.is_some() {
             return Ok(());
         }
-        let log = super::run::log_file(&self.place, "etcd")?;
-        let client = format!("http://127.0.0.1:{}", self.client_port);
-        let peer = format!("http://127.0.0.1:{}", self.peer_port);
-        let mut command = Command::new("etcd");
-        command
-            .arg("--data-dir")
-            .arg(self.place.data.join("data"))
-            .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
-            .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
-            .args(["--initial-cluster", &format!("default={peer}")])
-            .args(["--snapshot-count", "100", "--logger", "zap"])
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(log);
-        let mut server = Process::start(&mut command)?;
-        let answered = until_it_answers(
-            || self.control(&["endpoint", "health"]).map(drop),
-            || server.has_ended(),
-        );
-        self.server = Some(server);
-        answered
+        // A dead mount keeps its locks for a minute. etcd ends if it gets `ENOLCK`, and leaves the
+        // next attempt to its supervisor.
+        let began = Instant::now();
+        loop {
+            let (started, logged) = self.start_once()?;
+            if started.is_ok() || !logged.contains("no locks available") || began.elapsed() > LOCKS_FREE_WITHIN {
+                return started;
+            }
+        }
     }
 
     fn connect(&mut self, client: u32) -> Result<Box<dyn Client>, String> {
