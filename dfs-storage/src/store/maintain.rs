@@ -26,7 +26,7 @@ use super::read::read_extent;
 use super::scan::list_chunks;
 use super::segments::{FreeSegment, RESERVE_SEGMENTS, free_header, segment_name};
 use super::types::{MaintainReport, Urgency};
-use super::victims::Victim;
+use super::victims::{Space, Victim};
 
 /// The log is quiet if less than the size of a segment divided by this was written since the last
 /// step.
@@ -118,7 +118,7 @@ impl Log {
         self.count_stranded();
         let next = self.victim(slack)?;
         report.more = next.is_some() || is_index_busy;
-        report.urgent = next.is_some_and(|victim| victim.urgent);
+        report.urgent = next.is_some_and(|victim| victim.space == Space::Short);
         Ok(report)
     }
 

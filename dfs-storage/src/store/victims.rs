@@ -56,12 +56,18 @@ fn in_the_way(index: &Index, slack_bytes: u64) -> Option<(&Segment, SegmentEnd)>
     (drop_bytes > slack_bytes && oldest.staged == 0 && !oldest.rotten).then_some((oldest, oldest.sealed?))
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Space {
+    Ample,
+    /// Writers may be waiting for compaction.
+    Short,
+}
+
 pub(super) struct Victim {
     pub(super) file: Arc<SegmentFile>,
     pub(super) sealed: SegmentEnd,
     pub(super) live_bytes: u64,
-    /// Space is short: writers may wait for this.
-    pub(super) urgent: bool,
+    pub(super) space: Space,
     /// See [`in_the_way`].
     is_in_the_way: bool,
 }
@@ -74,12 +80,12 @@ impl State {
 
 impl Log {
     /// Whether to compact a segment whose records end at `end`.
-    fn is_worth_compacting(&self, index: &Index, segment: &Segment, end: u32, is_short: bool) -> bool {
+    fn is_worth_compacting(&self, index: &Index, segment: &Segment, end: u32, space: Space) -> bool {
         let (size, copy) = (self.largest_record_bytes() as u64, copy_bytes(index, segment));
         // The gap behind the last record is no gain: the copy would leave one too.
         let gain = u64::from(end - DATA_START).saturating_sub(copy);
-        let gains =
-            copy < size * COMPACT_BELOW_PERCENT / 100 || (is_short && gain > size * GAIN_WHEN_SHORT_PERCENT / 100);
+        let gains = copy < size * COMPACT_BELOW_PERCENT / 100
+            || (space == Space::Short && gain > size * GAIN_WHEN_SHORT_PERCENT / 100);
         gains && segment.staged == 0 && !segment.rotten
     }
 
@@ -87,6 +93,7 @@ impl Log {
     pub(super) fn victim(&self, allowed: Slack) -> Result<Option<Victim>, StoreError> {
         let state = self.lock();
         let (durable, is_short) = (state.durable, state.is_short());
+        let space = if is_short { Space::Short } else { Space::Ample };
         let in_use =
             u64::from(state.slots).saturating_sub(state.free.len() as u64) * self.largest_record_bytes() as u64;
         let mut slack = state.total_bytes(&self.geometry) / DEAD_SLACK_FRACTION;
@@ -102,15 +109,15 @@ impl Log {
         }
         let sealed = index.segments.values().filter_map(|it| Some((it, it.sealed?)));
         let best = sealed
-            .filter(|(segment, sealed)| self.is_worth_compacting(&index, segment, sealed.end, is_short))
+            .filter(|(segment, sealed)| self.is_worth_compacting(&index, segment, sealed.end, space))
             .min_by_key(|(segment, _)| copy_bytes(&index, segment))
             .or_else(|| in_the_way(&index, slack).filter(|_| !is_short))
             .map(|(segment, sealed)| Victim {
                 file: Arc::clone(&segment.file),
                 sealed,
                 live_bytes: segment.live_bytes,
-                urgent: is_short,
-                is_in_the_way: !self.is_worth_compacting(&index, segment, sealed.end, is_short),
+                space,
+                is_in_the_way: !self.is_worth_compacting(&index, segment, sealed.end, space),
             });
         drop(index);
         if let Some(last) = best
@@ -157,7 +164,7 @@ impl Log {
             };
         }
         let segment = index.segments.get(&sequence);
-        segment.is_some_and(|it| self.is_worth_compacting(&index, it, victim.sealed.end, victim.urgent))
+        segment.is_some_and(|it| self.is_worth_compacting(&index, it, victim.sealed.end, victim.space))
     }
 
     /// Whether the active segment takes no more data, and compaction could make room in its place.
@@ -165,7 +172,7 @@ impl Log {
     fn wants_sealing(&self, state: &State, index: &Index, active: &Segment) -> bool {
         state.is_refusing
             && state.available() >= RESERVE_SEGMENTS
-            && self.is_worth_compacting(index, active, state.offset(), true)
+            && self.is_worth_compacting(index, active, state.offset(), Space::Short)
     }
 
     /// Seals the active segment if it is worth compacting and no write can do so.
@@ -204,7 +211,7 @@ impl Log {
         if is_counted {
             let stays = |it: &&Segment| {
                 it.sealed
-                    .is_some_and(|at| !self.is_worth_compacting(&index, it, at.end, true))
+                    .is_some_and(|at| !self.is_worth_compacting(&index, it, at.end, Space::Short))
             };
             stranded += index.segments.values().filter(stays).map(unused).sum::<u64>();
         }
